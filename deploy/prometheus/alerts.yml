@@ -215,19 +215,27 @@ groups:
   - name: leasehold-upkeep
     rules:
       - alert: LeaseholdCertificateExpiresIn30Days
-        expr: leasehold_certificate_expiry_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+        expr: |
+          leasehold_certificate_expiry_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400
+          unless leasehold_certificate_renews == 1
         labels: {severity: info}
         annotations:
           summary: &expires "The certificate for {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: &renew Run `leasehold certs renew` and install the new files. No restart is needed.
+          description: &renew >-
+            Run `leasehold certs renew` and install the new files; no restart is needed. If the certificate should
+            renew automatically, see the process's log for the cause.
 
       - alert: LeaseholdCertificateExpiresIn7Days
-        expr: leasehold_certificate_expiry_timestamp_seconds - time() < 7 * 86400 >= 86400
+        expr: |
+          leasehold_certificate_expiry_timestamp_seconds - time() < 7 * 86400 >= 86400
+          unless leasehold_certificate_renews == 1
         labels: {severity: warning}
         annotations: {summary: *expires, description: *renew}
 
       - alert: LeaseholdCertificateExpiresIn1Day
-        expr: leasehold_certificate_expiry_timestamp_seconds - time() < 86400
+        expr: |
+          leasehold_certificate_expiry_timestamp_seconds - time() < 86400
+          unless leasehold_certificate_renews == 1
         labels: {severity: critical}
         annotations: {summary: *expires, description: *renew}
 
@@ -268,10 +276,13 @@ groups:
           description: Finish the upgrade. `leasehold nodes` and `leasehold frontends` show the versions.
 
       - alert: LeaseholdStatusWarns
-        # Catches problems that have no dedicated metric, such as a frontend not serving one of its links.
-        expr: max by (job) (last_over_time(leasehold_warnings[1m])) > 0
+        # Fires while `leasehold status --check` fails. Releases up to 0.2.0 export only leasehold_warnings.
+        expr: |
+          max by (job) (
+            last_over_time(leasehold_health_findings{severity="action"}[1m]) or last_over_time(leasehold_warnings[1m])
+          ) > 0
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "The store in {{ $labels.job }} is reporting warnings"
+          summary: "Cluster {{ $labels.job }} has health findings that need action"
           description: Run `leasehold status --check` for details and suggested fixes.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, Warning, WarningCode};
-use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::process::{CertificateHealth, process_info};
 use leasehold_proto_grpc::tls::Security;
 use leasehold_store_core::machine::{Counters, NameCounts, PoolView};
 use leasehold_store_raft::rocks::Space;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::history::{History, HistoryMetrics};
 use crate::replica::{Replica, lock};
-use crate::service::admin::{view, warnings};
+use crate::service::admin::{pools, status, view};
 
 /// Interval between checks of the certificate, disk and lease history.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,8 +41,8 @@ pub struct StoreMetrics {
 pub struct NodeHealth {
     /// The data directory's file system.
     pub space: Option<Space>,
-    /// When the certificate expires; `None` without TLS.
-    pub certificate_until_unix_secs: Option<i64>,
+    /// `None` without TLS.
+    pub certificate: Option<CertificateHealth>,
     pub history: Option<HistoryMetrics>,
 }
 
@@ -53,15 +53,15 @@ pub struct ClusterMetrics {
     pub pools: Vec<PoolView>,
     /// Free slots of each pool that accepts new clients, by pool name.
     pub free_slots: Vec<(String, u128)>,
-    pub relationships: Vec<v1::RelationshipStatus>,
     /// Each configured frontend.
     pub frontends: Vec<PartnerMetrics>,
     /// Counts of the leases' DNS names.
     pub names: NameCounts,
-    /// How many warnings `leasehold status` shows.
-    pub warnings: usize,
-    /// Whether a frontend has shown that the store lost data.
-    pub has_lost_data: bool,
+    /// This and the following fields are the parts of the admin API's responses from which health is assessed.
+    pub status: v1::StatusAnswer,
+    pub nodes: Vec<v1::StoreNodeInfo>,
+    pub sessions: Vec<v1::FrontendInfo>,
+    pub pool_infos: Vec<v1::PoolInfo>,
 }
 
 /// A frontend as the leader sees it.
@@ -76,6 +76,7 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
     let (raft, processes) = (node.metrics_now(), node.processes());
     let replica = lock(node.replica());
     let machine = &replica.machine;
+    let leader = raft.leader.as_ref().map_or("", |leader| leader.name.as_str());
     let cluster = replica.manager.is_leading().then(|| ClusterMetrics {
         pools: machine.pool_views().filter(|pool| !pool.retired).collect(),
         free_slots: replica
@@ -83,15 +84,16 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
             .fills(machine)
             .map(|pool| (pool.name.to_owned(), pool.slots - pool.used))
             .collect(),
-        relationships: view::relationships(&replica),
         frontends: replica
             .manager
             .liveness()
             .map(|(name, is_live)| PartnerMetrics { is_draining: machine.is_draining(&name), name, is_live })
             .collect(),
         names: machine.name_counts(),
-        has_lost_data: !machine.data_loss().is_empty(),
-        warnings: warnings::all(&replica, &raft, &processes, &[]).len(),
+        nodes: view::store_nodes(&raft, &processes),
+        status: status::health(&replica, &raft, processes, leader, &[]),
+        sessions: view::frontends(&replica),
+        pool_infos: pools::for_metrics(&replica),
     });
     let network_version = machine.network().map_or(0, |network| network.version);
     StoreMetrics {
@@ -148,7 +150,6 @@ impl HealthSampler {
         let failures = history.iter().flat_map(|history| history.problems.clone());
         process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
         self.node.set_process(process);
-        let certificate_until_unix_secs = self.security.material().map(|own| own.not_after_unix_secs());
-        NodeHealth { space, certificate_until_unix_secs, history }
+        NodeHealth { space, certificate: CertificateHealth::of(&self.security), history }
     }
 }

@@ -13,6 +13,7 @@ mod confirm;
 pub mod context;
 mod datetime;
 mod filter;
+pub mod health;
 mod options;
 pub mod recover;
 pub mod selectors;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_admin::health::{self, Finding};
 use leasehold_proto::histogram::BUCKETS_US;
 use leasehold_proto::v1;
 
@@ -19,6 +20,8 @@ pub(crate) struct Snapshot {
     pub(crate) status: v1::StatusAnswer,
     pub(crate) frontends: Vec<v1::FrontendInfo>,
     pub(crate) pools: Vec<v1::PoolInfo>,
+    pub(crate) nodes: Vec<v1::StoreNodeInfo>,
+    pub(crate) findings: Vec<Finding>,
     /// Events since the previous poll.
     pub(crate) events: Vec<v1::EventInfo>,
 }
@@ -58,16 +61,13 @@ impl Snapshot {
         cursor: (u64, u64),
         stale: bool,
     ) -> Result<Self, AdminError> {
-        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
-        let frontends = access
-            .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest { stale }).await)
-            .await?;
-        let pools =
-            access.call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await).await?;
+        let cluster = health::Snapshot::fetch(access, stale).await?;
+        let findings = health::assess(&cluster);
+        let health::Snapshot { status, nodes, frontends, pools, .. } = cluster;
         let after = if Self::cluster(&status) == cursor.0 { cursor.1 } else { 0 };
         let request = v1::ListEventsRequest { after, stale };
         let events = access.call(async |mut store| store.list_events(request).await).await?;
-        Ok(Self { status, frontends: frontends.frontends, pools: pools.pools, events: events.events })
+        Ok(Self { status, frontends, pools, nodes, findings, events: events.events })
     }
 }
 

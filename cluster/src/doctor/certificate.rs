@@ -3,15 +3,13 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use leasehold_admin::certs::ca_expiry_unix_secs;
+use leasehold_admin::health::Code;
 use leasehold_proto::time::format_millis;
+use leasehold_proto::v1::Warning;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::tls::{Security, TlsError, TlsFiles};
 
 use super::report::{Verdict, finding};
-
-/// Warn early about CA expiry, because a rotation requires work on every machine.
-const CA_EXPIRY_WARNING_SECS: i64 = 90 * 86_400;
 
 /// Details of a successfully loaded certificate.
 #[derive(Clone, Debug, Default)]
@@ -19,12 +17,11 @@ pub(super) struct CertInfo {
     identity: String,
     /// Why its own revocation list refuses it.
     refused: Option<String>,
-    /// Whether it is close enough to expiry for nodes to warn.
-    expires_soon: bool,
+    warnings: Vec<Warning>,
+    renews: bool,
     /// Relative to now; negative if in the past.
     valid_in_secs: i64,
     expires_in_secs: i64,
-    ca_expires_in_secs: Option<i64>,
     /// Only set for nodes.
     file: Option<PathBuf>,
     missing_crl: bool,
@@ -33,14 +30,13 @@ pub(super) struct CertInfo {
 /// Returns `None` without TLS.
 pub(super) fn gather(security: &Security, files: Option<&TlsFiles>) -> Option<CertInfo> {
     let (material, now) = (security.material()?, (unix_ms() / 1000).cast_signed());
-    let ca_expiry = files.zip(material.ca()).and_then(|(files, name)| ca_expiry_unix_secs(&files.ca, name));
     Some(CertInfo {
         identity: material.identity().to_string(),
         refused: material.rejection_reason(),
-        expires_soon: security.expiry_warning().is_some(),
+        warnings: security.warnings(),
+        renews: material.renew_at_unix_secs().is_some(),
         valid_in_secs: material.not_before_unix_secs() - now,
         expires_in_secs: material.not_after_unix_secs() - now,
-        ca_expires_in_secs: ca_expiry.map(|until| until - now),
         file: files.map(|files| files.cert.clone()),
         missing_crl: files.is_some_and(|files| files.crl.is_none()),
     })
@@ -58,11 +54,12 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
              files as `cert` and `key`"
         )
     };
-    let expiry = |secs: i64| match secs {
-        1.. => format!("expires in {}", duration(secs)),
-        _ => format!("expired {} ago", duration(secs)),
-    };
-    let mut verdicts = vec![Verdict::Pass(format!("{} {}", cert.identity, expiry(cert.expires_in_secs)))];
+    let renewal = if cert.renews { " and renews automatically" } else { "" };
+    let mut verdicts = vec![Verdict::Pass(format!(
+        "{} expires in {}{renewal}",
+        cert.identity,
+        duration(cert.expires_in_secs)
+    ))];
     if let Some(expected) = expected.filter(|expected| *expected != cert.identity) {
         verdicts.push(finding(
             format!("{file} is the certificate of {}, but this node is {expected}", cert.identity),
@@ -71,12 +68,10 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
     } else if let Some(why) = &cert.refused {
         verdicts
             .push(finding(format!("other nodes will reject the certificate: {why}"), issue(&cert.identity)));
-    } else if cert.expires_soon {
-        verdicts.push(finding(
-            format!("the certificate {}", expiry(cert.expires_in_secs)),
-            format!("run `leasehold certs renew --dir CA_DIR {file}`, or renew it on the CA's machine and copy it \
-             here"),
-        ));
+    } else {
+        verdicts.extend(cert.warnings.iter().map(|warning| {
+            finding(&warning.text, Code::from(warning.code()).remedy().replace("CERT", &file))
+        }));
     }
     if cert.valid_in_secs > 0 {
         verdicts.push(finding(
@@ -86,12 +81,6 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
             ),
             "synchronise the clock: `timedatectl set-ntp true`. If it is correct, fix the clock on the \
              CA's machine and renew the certificate",
-        ));
-    }
-    if let Some(secs) = cert.ca_expires_in_secs.filter(|secs| *secs < CA_EXPIRY_WARNING_SECS) {
-        verdicts.push(finding(
-            format!("the CA certificate {}", expiry(secs)),
-            "rotate the CA, starting with `leasehold certs rotate trust --dir CA_DIR`",
         ));
     }
     if cert.missing_crl {
@@ -122,6 +111,8 @@ pub(super) fn unusable(error: &TlsError) -> Verdict {
 
 #[cfg(test)]
 mod tests {
+    use leasehold_proto::v1::WarningCode;
+
     use super::*;
     use crate::doctor::report::render;
 
@@ -134,10 +125,11 @@ mod tests {
         };
         assert!(render(check(&good, Some("leasehold://c/store/s"))).starts_with("ok"));
         assert!(render(check(&good, Some("leasehold://c/store/t"))).contains("--role store --name t`"));
+        let warn = |code| vec![Warning::new(code, String::new())];
         for (cert, expected) in [
-            (CertInfo { expires_soon: true, expires_in_secs: -60, ..good.clone() }, "expired 1m ago"),
+            (CertInfo { warnings: warn(WarningCode::CertificateExpiring), ..good.clone() }, "certs renew"),
             (CertInfo { valid_in_secs: 3600, ..good.clone() }, "not valid for another 1h"),
-            (CertInfo { ca_expires_in_secs: Some(86_400), ..good.clone() }, "certs rotate trust"),
+            (CertInfo { warnings: warn(WarningCode::CaExpiring), ..good.clone() }, "certs rotate trust"),
             (CertInfo { missing_crl: true, ..good.clone() }, "has no `crl`"),
         ] {
             let text = render(check(&cert, None));

@@ -1,41 +1,12 @@
 //! Collects and formats the results of the checks.
 
+use leasehold_admin::health;
+pub(super) use leasehold_admin::health::Check;
 use leasehold_common::output::brief;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Check {
-    File,
-    Certificates,
-    Port,
-    Process,
-    Disk,
-    Interfaces,
-    Groups,
-    Neighbours,
-    Reach,
-    Quorum,
-    Clocks,
-    Versions,
-    Frontends,
-    Pools,
-    Ranges,
-    /// The store's warnings that belong to no other check.
-    Warnings,
-}
-
-impl Check {
-    /// These names appear in the JSON output and must stay stable.
-    fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
-    }
-}
-
-impl Serialize for Check {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.name())
-    }
-}
+/// How many results of one check are shown in text. A frontend may have hundreds of interfaces.
+const RESULTS_SHOWN: usize = 4;
 
 /// One result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +19,8 @@ pub(super) enum Verdict {
         problem: String,
         remedy: String,
     },
+    /// A finding of the cluster's health model.
+    Health(health::Finding),
 }
 
 pub(super) fn finding(problem: impl Into<String>, remedy: impl Into<String>) -> Verdict {
@@ -55,11 +28,37 @@ pub(super) fn finding(problem: impl Into<String>, remedy: impl Into<String>) -> 
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct Finding {
-    subject: String,
-    check: Check,
-    problem: String,
-    remedy: String,
+#[serde(untagged)]
+pub(super) enum Finding {
+    Local {
+        subject: String,
+        check: Check,
+        problem: String,
+        remedy: String,
+    },
+    Health {
+        subject: String,
+        #[serde(flatten)]
+        found: health::Finding,
+    },
+}
+
+impl Finding {
+    fn heading(&self) -> String {
+        let (Self::Local { subject, check, .. }
+        | Self::Health { subject, found: health::Finding { check, .. } }) = self;
+        format!("{subject}, {}", name(*check))
+    }
+
+    fn text(&self) -> String {
+        let body = match self {
+            Self::Local { problem, remedy, .. } => {
+                format!("{}\n  remedy: {}", indented(problem), indented(remedy))
+            }
+            Self::Health { found, .. } => found.text(),
+        };
+        format!("{}: {body}", self.heading())
+    }
 }
 
 /// A check that passed or could not be run.
@@ -73,7 +72,9 @@ struct Note {
 /// The verdicts of all checks.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
+    /// The findings that need action.
     pub(super) findings: Vec<Finding>,
+    information: Vec<Finding>,
     unchecked: Vec<Note>,
     ok: Vec<Note>,
 }
@@ -89,37 +90,52 @@ impl Report {
                 Verdict::Pass(_) => {}
                 Verdict::Unchecked(detail) => self.unchecked.push(Note { subject, check, detail }),
                 Verdict::Finding { problem, remedy } => {
-                    self.findings.push(Finding { subject, check, problem, remedy })
+                    self.findings.push(Finding::Local { subject, check, problem, remedy })
                 }
+                Verdict::Health(found) if found.needs_action() => {
+                    self.findings.push(Finding::Health { subject, found })
+                }
+                Verdict::Health(found) => self.information.push(Finding::Health { subject, found }),
             }
         }
     }
 
-    /// A line for each check. The findings come last, where they stay on the screen.
+    /// A line for each check, followed by the findings.
     pub(super) fn text(&self) -> String {
-        let ok = self.ok.iter().map(|note| ("ok", note));
-        let notes: Vec<_> = ok.chain(self.unchecked.iter().map(|note| ("not checked", note))).collect();
-        let width = notes.iter().map(|(_, note)| note.subject.chars().count()).max().unwrap_or(0);
+        let width =
+            self.ok.iter().chain(&self.unchecked).map(|note| note.subject.chars().count()).max().unwrap_or(0);
         let mut lines = Vec::new();
-        for (label, Note { subject, check, detail }) in notes {
-            lines.push(format!("{label:11}  {subject:width$}  {:12}  {}", check.name(), indented(detail)));
+        for (label, notes) in [("ok", &self.ok), ("not checked", &self.unchecked)] {
+            for notes in notes.chunk_by(|a, b| (&a.subject, a.check) == (&b.subject, b.check)) {
+                let details = abridged(notes, |note| indented(&note.detail)).join("; ");
+                lines.push(format!(
+                    "{label:11}  {:width$}  {:12}  {details}",
+                    notes[0].subject,
+                    name(notes[0].check)
+                ));
+            }
         }
-        for Finding { subject, check, problem, remedy } in &self.findings {
-            lines.push(format!(
-                "\n{subject}, {}: {}\n  remedy: {}",
-                check.name(),
-                indented(problem),
-                indented(remedy)
-            ));
-        }
-        if self.findings.is_empty() {
-            lines.push(match self.unchecked.len() {
-                0 => "\nno problems found".to_owned(),
-                count => format!("\nincomplete: the checks that ran passed, but {count} could not be run"),
-            });
-        }
-        lines.join("\n").trim_start().to_owned()
+        let texts = |findings: &[Finding]| {
+            let alike =
+                findings.chunk_by(|a, b| matches!(a, Finding::Local { .. }) && a.heading() == b.heading());
+            Vec::from_iter(alike.map(|findings| abridged(findings, Finding::text).join("\n")))
+        };
+        let all_clear = match self.unchecked.len() {
+            0 => "no problems found".to_owned(),
+            count => format!("incomplete: the checks that ran passed, but {count} could not be run"),
+        };
+        let findings = health::sections(&texts(&self.information), &texts(&self.findings), &all_clear);
+        format!("{}\n\n{findings}", lines.join("\n")).trim_start().to_owned()
     }
+}
+
+fn name(check: Check) -> String {
+    format!("{check:?}").to_lowercase()
+}
+
+fn abridged<T>(results: &[T], text: impl Fn(&T) -> String) -> Vec<String> {
+    let more = (results.len() > RESULTS_SHOWN).then(|| format!("and {} more", results.len() - RESULTS_SHOWN));
+    results.iter().take(RESULTS_SHOWN).map(text).chain(more).collect()
 }
 
 /// Escapes and indents text from other processes, so that it cannot forge a line of the report.
@@ -140,6 +156,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn hundreds_of_results_of_one_check_are_abridged() {
+        assert!(render(vec![Verdict::Pass("up".to_owned()); 200]).contains("up; up; and 196 more\n"));
+        assert!(render(vec![finding("down", "b"); 200]).ends_with("remedy: b\nand 196 more"));
+    }
+
+    #[test]
     fn check_is_ok_only_if_every_part_passed() {
         let pass = || Verdict::Pass("fine".to_owned());
         assert_eq!(render(vec![pass()]), "ok           x  file          fine\n\nno problems found");
@@ -149,7 +171,7 @@ mod tests {
         );
         assert_eq!(
             render(vec![pass(), finding("a\nok\u{1b}", "b")]),
-            "x, file: a\n    ok\\u001b\n  remedy: b"
+            "Needs action:\n\nx, file: a\n    ok\\u001b\n  remedy: b"
         );
     }
 }

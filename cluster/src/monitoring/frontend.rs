@@ -10,6 +10,7 @@ use leasehold_frontend_core::codec::{Discard, MessageKind};
 use leasehold_frontend_core::engine::Cause;
 use leasehold_frontend_core::engine::budget::{PoolBudget, StoreReachability};
 use leasehold_proto::session::UpdateRefusal;
+use leasehold_proto_grpc::process::CertificateHealth;
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
@@ -55,11 +56,7 @@ impl Monitored for MonitoredFrontend {
 
     fn write(&self, out: &mut MetricSet) {
         let Some(metrics) = self.metrics.borrow().clone() else { return };
-        write_common(
-            out,
-            metrics.network_version,
-            self.security.material().map(|material| material.not_after_unix_secs()),
-        );
+        write_common(out, metrics.network_version, CertificateHealth::of(&self.security));
         messages(out, &metrics);
         datagrams(out, &metrics);
         session(out, &metrics);

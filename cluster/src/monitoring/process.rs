@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use leasehold_proto::process::VERSION;
+use leasehold_proto_grpc::process::CertificateHealth;
 
 use super::metric_set::MetricSet;
 use crate::logging;
@@ -39,18 +40,24 @@ pub(super) fn collect(process: &dyn Monitored) -> MetricSet {
 pub(super) fn write_common(
     out: &mut MetricSet,
     network_version: u64,
-    certificate_until_unix_secs: Option<i64>,
+    certificate: Option<CertificateHealth>,
 ) {
     out.gauge(
         "network_version",
         "Version of the active network configuration; 0 if there is none",
         network_version,
     );
-    let until = certificate_until_unix_secs.map(|secs| ([""; 0], u64::try_from(secs).unwrap_or(0)));
+    let until = certificate.map(|own| ([""; 0], u64::try_from(own.until_unix_secs).unwrap_or(0)));
     out.gauges(
         "certificate_expiry_timestamp_seconds",
         "Expiry time of this process's certificate; absent with insecure_loopback",
         [],
         until,
+    );
+    out.gauges(
+        "certificate_renews",
+        "1 if this process's certificate renews automatically and no renewal is overdue",
+        [],
+        certificate.map(|own| ([""; 0], own.renews)),
     );
 }

@@ -1,5 +1,6 @@
 //! A store node's health and metrics.
 
+use leasehold_admin::health::{Code, Severity, Snapshot, assess};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_store::{ClusterMetrics, StoreHandle, StoreMetrics};
@@ -50,17 +51,35 @@ impl Monitored for StoreHandle {
 
     fn write(&self, out: &mut MetricSet) {
         let metrics = self.store_metrics();
-        write_common(out, metrics.network_version, metrics.health.certificate_until_unix_secs);
+        write_common(out, metrics.network_version, metrics.health.certificate);
         raft(out, &metrics.raft, metrics.cluster.is_some() && quorum_margin(&metrics.raft).is_some());
         disk(out, &metrics);
         machine(out, &metrics.counters);
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
-        let warnings = optional(metrics.cluster.as_ref().map(|cluster| cluster.warnings));
-        out.gauges("warnings", "Number of warnings in `leasehold status`", [], warnings);
-        let lost = optional(metrics.cluster.as_ref().map(|cluster| cluster.has_lost_data));
+        let warnings = optional(metrics.cluster.as_ref().map(|cluster| cluster.status.warnings.len()));
+        out.gauges("warnings", "Number of warnings in `leasehold status --output json`", [], warnings);
+        let lost = optional(metrics.cluster.as_ref().map(|cluster| !cluster.status.data_loss.is_empty()));
         out.gauges("store_data_lost", "1 if the store has lost data and needs `leasehold recover`", [], lost);
+        health(out, metrics.cluster);
     }
+}
+
+fn health(out: &mut MetricSet, cluster: Option<ClusterMetrics>) {
+    let findings = cluster.map(|ClusterMetrics { status, nodes, sessions, pool_infos, .. }| {
+        assess(&Snapshot { status, nodes, frontends: sessions, pools: pool_infos, ..Snapshot::default() })
+    });
+    let rows = Code::ALL.iter().filter_map(|code| {
+        let found = findings.as_ref()?.iter().find(|found| found.code == *code);
+        let severity = if code.severity() == Severity::Action { "action" } else { "info" };
+        Some(([code.name(), severity], found.map_or(0, |found| found.details.len())))
+    });
+    out.gauges(
+        "health_findings",
+        "Problems of each kind in `leasehold status --check`",
+        ["code", "severity"],
+        rows,
+    );
 }
 
 fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
@@ -183,7 +202,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         states.map(move |(state, count)| ([name, state.name()], *count))
     });
     out.gauges("pool_leases", "Lease records, by state", ["pool", "state"], leases);
-    let states = cluster.relationships.iter().flat_map(|relationship| {
+    let states = cluster.status.relationships.iter().flat_map(|relationship| {
         RelationshipState::ALL
             .map(|state| ([relationship.name.as_str(), state.name()], relationship.state == state.name()))
     });

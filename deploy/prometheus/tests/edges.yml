@@ -51,3 +51,24 @@ tests:
       - {series: 'leasehold_store_is_leader{job="leasehold",instance="store-2"}', values: 0x20}
     alert_rule_test:
       - {alertname: LeaseholdAddressConflict, eval_time: 4m, exp_alerts: []}
+
+  - name: a short-lived certificate fires an alert only if its renewal is overdue
+    interval: 15s
+    input_series:
+      - {series: 'leasehold_certificate_expiry_timestamp_seconds{job="leasehold",instance="fe-a"}', values: 3600x8}
+      - {series: 'leasehold_certificate_renews{job="leasehold",instance="fe-a"}', values: 1x4 0x3}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 1m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="LeaseholdCertificateExpiresIn1Day"}', value: 1}]
+
+  - name: only findings that need action fire an alert
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_health_findings{job="leasehold",code="ranges_closed",severity="info"}', values: 258x20}
+      - {series: 'leasehold_health_findings{job="leasehold-north",code="ca_expiring",severity="action"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, alertstate, job) (ALERTS)
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold-north"}', value: 1}]

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use leasehold_proto::process::VERSION;
-use leasehold_proto::v1::{ProcessInfo, Warning, WarningCode};
+use leasehold_proto::v1::{ProcessInfo, WarningCode};
 
 use crate::tls::Security;
 
@@ -19,10 +19,28 @@ pub fn process_info(security: &Security) -> ProcessInfo {
         trusted: material.as_ref().map(|material| material.trusted().to_vec()).unwrap_or_default(),
         ..ProcessInfo::default()
     };
-    info.add_problems(
-        security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)),
-    );
+    info.add_problems(security.warnings());
     info
+}
+
+/// The state of this process's certificate, for its metrics.
+#[derive(Clone, Copy, Debug)]
+pub struct CertificateHealth {
+    pub until_unix_secs: i64,
+    /// It renews automatically, and no renewal is overdue.
+    pub renews: bool,
+}
+
+impl CertificateHealth {
+    /// Returns `None` without TLS.
+    #[must_use]
+    pub fn of(security: &Security) -> Option<Self> {
+        let material = security.material()?;
+        let is_overdue =
+            security.warnings().iter().any(|warning| warning.code() == WarningCode::RenewalFailing);
+        let renews = material.renew_at_unix_secs().is_some() && !is_overdue;
+        Some(Self { until_unix_secs: material.not_after_unix_secs(), renews })
+    }
 }
 
 /// Wall-clock time in milliseconds since the Unix epoch.

@@ -13,6 +13,7 @@ use futures::{FutureExt, Stream, StreamExt, stream};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
 use leasehold_proto_grpc::identity::{Caller, Role, require_role};
+use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
@@ -159,7 +160,9 @@ fn append_response<R: Replicated>(
         Err(StreamAppendError::Conflict(id)) => AppendResult::Conflict(codec::log_id_to(&id)),
         Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
     };
-    let process = Some(v1::ProcessInfo::clone(&inner.process.load()));
+    // A hung disk delays the report, which would look like a wrong clock. Whole seconds spare the leader updates.
+    let unix_ms = unix_ms() / 1000 * 1000;
+    let process = Some(v1::ProcessInfo { unix_ms, ..v1::ProcessInfo::clone(&inner.process.load()) });
     let last = inner.log.last().as_ref().map(codec::log_id_to);
     v1::RaftAppendAnswer {
         result: Some(result),

@@ -105,6 +105,7 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     cluster.kill("fe-a").unwrap();
     wait_for_sample(&mut cluster, b, "frontend_takeovers_total 1");
     wait_for_sample(&mut cluster, leader, "partner_live{frontend=\"fe-a\"} 0.0");
+    wait_for_sample(&mut cluster, leader, "health_findings{code=\"frontend_down\",severity=\"action\"} 1.0");
     let found = findings(&cluster);
     assert!(
         found.starts_with("Some(7)")

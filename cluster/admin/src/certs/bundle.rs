@@ -131,10 +131,3 @@ impl Bundle {
         Ok(true)
     }
 }
-
-/// The expiry time of the CA with this subject in a `ca` file.
-pub fn ca_expiry_unix_secs(ca: &Path, subject: &str) -> Option<i64> {
-    let bundle = Bundle::certificates(ca).ok()?;
-    let named = bundle.items.iter().filter(|item| item.ca_subject == subject);
-    named.filter_map(|item| Some(item.parsed()?.validity().not_after.timestamp())).max()
-}

@@ -28,7 +28,6 @@ use leasehold_proto_grpc::tls::TlsFiles;
 
 use crate::client::StoreArguments;
 
-pub use bundle::ca_expiry_unix_secs;
 pub use ca::{CertificateAuthority, IssuedCert};
 pub use error::CertsError;
 pub use show::inspect;

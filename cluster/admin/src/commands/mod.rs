@@ -5,6 +5,7 @@
 
 mod audit;
 pub(crate) mod backup;
+mod check;
 mod conflicts;
 pub mod events;
 pub mod find;
@@ -256,7 +257,8 @@ pub(crate) async fn execute(
         Action::Find(arguments) => find::run(global, &access.sticky(), arguments).await,
         Action::History(arguments) => history::run(global, access, arguments).await,
         Action::Backup(backup) => backup.run(global, access).await,
-        Action::Status { check } => status::run(global, access, *check).await,
+        Action::Status { check: true } => check::run(global, access).await,
+        Action::Status { check: false } => status::run(global, access).await,
         Action::Leases(filter) => leases::run(global, access, filter).await,
         Action::Lease { action: Some(LeaseAction::Free { address, i_made_sure }), .. } => {
             lease::free(global, access, *address, *i_made_sure).await

@@ -1,10 +1,10 @@
-//! `leasehold status`: the state of the cluster or, with `--check`, the problems that need attention.
+//! `leasehold status`: the state of the cluster.
 
 use std::collections::BTreeMap;
 
 use comfy_table::{Table, presets};
-use leasehold_common::exit::{ExitKind, Failure};
-use leasehold_common::output;
+use leasehold_common::exit::Failure;
+use leasehold_common::format::Output;
 use leasehold_common::table::{or_dash, table, text, yes_no};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
@@ -12,8 +12,9 @@ use leasehold_proto::v1;
 use serde::Serialize;
 
 use crate::client::StoreAccess;
+use crate::health::{self, Finding, Snapshot};
 use crate::options::GlobalOptions;
-use crate::view::{JsonRecord, ago, non_empty, state_name};
+use crate::view::{ago, non_empty, state_name};
 
 #[derive(Debug, Serialize)]
 pub struct StatusView {
@@ -100,64 +101,23 @@ pub struct RelationshipView {
     pub secondary_live: Option<bool>,
 }
 
-pub(super) async fn run(
-    global: &GlobalOptions,
-    access: &StoreAccess,
-    check: bool,
-) -> Result<String, Failure> {
-    let response =
-        access.call(async |mut store| store.status(v1::StatusRequest { stale: global.stale }).await).await?;
-    let mut status = StatusView::new(&response);
-    status
-        .warnings
-        .extend(access.security().expiry_warning().map(|warning| format!("this profile: {warning}")));
-    if check {
-        report(global, &status)
+pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+    // People get the grouped findings, and scripts the store's individual warnings.
+    let status = if global.output == Output::Table {
+        let cluster = Snapshot::fetch(access, global.stale).await?;
+        let findings = health::assess(&cluster).into_iter().filter(Finding::needs_action);
+        StatusView {
+            warnings: findings.map(|found| found.description()).collect(),
+            ..StatusView::new(&cluster.status)
+        }
     } else {
-        global.render(&status, |status| format_table(status, global.wide))
-    }
-}
-
-/// Returns a success message, or prints the findings and fails.
-pub(super) fn report(global: &GlobalOptions, status: &StatusView) -> Result<String, Failure> {
-    let found = findings(status);
-    let summary = if found.is_empty() { "no problems found".to_owned() } else { found.join("\n") };
-    let text = global.render(&JsonRecord(vec![("findings", found.clone().into())]), |_| summary)?;
-    if found.is_empty() {
-        return Ok(text);
-    }
-    output::print(text)?;
-    Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {}", found.len())))
-}
-
-fn findings(status: &StatusView) -> Vec<String> {
-    // The other findings are consequences, and their usual remedies would destroy what the frontends know.
-    if status.data_lost && status.leader.is_some() {
-        return status.warnings.clone();
-    }
-    let mut found = Vec::new();
-    if status.leader.is_none() {
-        found.push(
-            "the store has no leader; bring enough store nodes back to restore quorum, or run `leasehold \
-             recover` if their data is lost"
-                .to_owned(),
-        );
-    } else if status.network_version == 0 {
-        found.push("there is no network configuration; run `leasehold network apply FILE`".to_owned());
-    }
-    // RECOVER needs no operator action, and UNKNOWN only means that this node is not the leader.
-    let failed =
-        status.relationships.iter().filter(|r| !["NORMAL", "RECOVER", "UNKNOWN"].contains(&r.state.as_str()));
-    found.extend(
-        failed.map(|r| format!("{} is {}: {}", r.name, r.state, r.reason.as_deref().unwrap_or_default())),
-    );
-    if status.grants_held_until_ms.is_some() {
-        found.push(
-            "new clients are on hold after a restore; `leasehold status` shows for how long".to_owned(),
-        );
-    }
-    found.extend(status.warnings.iter().cloned());
-    found
+        let request = v1::StatusRequest { stale: global.stale };
+        let mut status = StatusView::new(&access.call(async |mut store| store.status(request).await).await?);
+        let own = access.security().warnings();
+        status.warnings.extend(own.iter().map(|warning| format!("this profile: {}", warning.text)));
+        status
+    };
+    global.render(&status, format_table)
 }
 
 pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {

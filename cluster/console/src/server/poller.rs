@@ -22,7 +22,6 @@ const POINTS_MAX: usize = 3600;
 #[derive(Default)]
 pub(super) struct Overview {
     pub(super) dashboard: Dashboard,
-    pub(super) nodes: Vec<v1::StoreNodeInfo>,
     /// The pools, relationships and `auto` of the active network configuration.
     pub(super) network: v1::Network,
     pub(super) points: VecDeque<Point>,
@@ -66,17 +65,13 @@ pub(super) async fn poll(overview: &RefCell<Overview>, access: &StoreAccess) -> 
 async fn fetch(overview: &RefCell<Overview>, access: &StoreAccess, stale: bool) -> Result<(), AdminError> {
     let (cursor, version) = (overview.borrow().dashboard.cursor(), overview.borrow().network.version);
     let snapshot = Snapshot::fetch(access, cursor, stale).await?;
-    let request = v1::ListStoreNodesRequest { stale };
-    let nodes = access.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
     let active_version = snapshot.status.network_version;
     if active_version > 0 && (active_version, Snapshot::cluster(&snapshot.status)) != (version, cursor.0) {
         let v1::Network { pools, relationships, auto, .. } = fetch_version(access, 0, stale).await?;
         overview.borrow_mut().network =
             v1::Network { version: active_version, pools, relationships, auto, ..Default::default() };
     }
-    let mut overview = overview.borrow_mut();
-    overview.dashboard.add(snapshot);
-    overview.nodes = nodes;
+    overview.borrow_mut().dashboard.add(snapshot);
     Ok(())
 }
 

@@ -71,8 +71,9 @@ fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'sta
         let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
         format!("Last updated {} ago: {reason}", format_millis(age.as_secs().max(1) * 1000))
     });
-    let warnings = status.warnings.iter().take(warnings_max).map(|warning| format!("warning: {warning}"));
-    let more = status.warnings.len().saturating_sub(warnings_max);
+    let actions = || board.snapshot.findings.iter().filter(|found| found.needs_action());
+    let warnings = actions().take(warnings_max).map(|found| format!("warning: {}", found.problem));
+    let more = actions().count().saturating_sub(warnings_max);
     let more = (more > 0).then(|| format!("… and {more} more; see `leasehold status`"));
     let alarms =
         stale.into_iter().chain(warnings).chain(more).map(|text| Line::styled(sanitize(&text), ALARM));

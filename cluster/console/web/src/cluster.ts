@@ -65,11 +65,21 @@ export interface Point {
 
 export type Division = "hot-standby" | "load-balancing" | "any";
 
+/** All problems of one kind. */
+export interface Finding {
+  code: string;
+  severity: "action" | "info";
+  check: string;
+  problem: string;
+  details: string[];
+  remedy: string;
+}
+
 export interface Cluster {
   source: string;
   /** Null without TLS, where there is no access control. */
   user: { name: string; role: string } | null;
-  certificate_warning: string | null;
+  health: Finding[];
   /** Why the last poll failed. If set, state that only the leader has is unavailable. */
   problem: string | null;
   age_ms: number;
@@ -80,7 +90,6 @@ export interface Cluster {
     leases: Record<string, number>;
     fixed_leases: number;
     relationships: Relationship[];
-    warnings: string[];
   };
   divisions: Record<string, Division>;
   nodes: StoreNode[];

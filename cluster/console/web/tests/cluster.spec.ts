@@ -8,6 +8,7 @@ test("a nearly full pool is flagged and expands to show its ranges", async ({ pa
   await site.run(...site.load("2001:db8:2::1"), "--clients", "240", "--rate", "200/s", "--seed", "2");
   const bar = page.getByRole("link", { name: /^guest-addresses/ });
   await expect(bar).toContainText("nearly full96%, 246 of 256");
+  await expect(page.getByRole("region", { name: "Needs action" })).toContainText("guest-addresses is over 90% full");
   await bar.click();
   const ranges = page.getByRole("region", { name: "ranges in guest-addresses" });
   const listed = await site.admin("ranges", "--pool", "guest-addresses");

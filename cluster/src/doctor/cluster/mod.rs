@@ -1,15 +1,17 @@
 //! Cluster checks, using an admin profile. Each store node is queried separately, so they also work without a quorum.
+//!
+//! The findings come from [`health`]. This module adds connectivity, and reports what passed or could not be checked.
 
 mod scan;
-mod service;
 mod store;
-mod warnings;
 
 #[cfg(test)]
 mod tests;
 
 use leasehold_admin::client::StoreAccess;
+use leasehold_admin::health::{self, CLOCK_SKEW_MAX_MS, Code, Snapshot};
 use leasehold_common::exit::Failure;
+use leasehold_proto::time::format_millis;
 
 use super::certificate;
 use super::report::{Check, Report, Verdict};
@@ -35,8 +37,8 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
     }
     let scan = ClusterScan::gather(access).await;
     report.add("cluster", Check::Reach, store::connectivity(&scan));
-    for check in CHECKS {
-        report.add("cluster", check, evaluate(&scan, check));
+    for (check, verdicts) in evaluate(&scan) {
+        report.add("cluster", check, verdicts);
     }
     match scan.unreachable.first() {
         Some(node) if scan.responses.is_empty() => Err(Failure::new(node.kind, "no store node is reachable")),
@@ -44,26 +46,65 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
     }
 }
 
-fn evaluate(scan: &ClusterScan, check: Check) -> Vec<Verdict> {
-    let unchecked = |why: &str| vec![Verdict::Unchecked(why.to_owned())];
-    let mut verdicts = match (check, scan.leader()) {
-        _ if scan.responses.is_empty() => unchecked("no store node is reachable"),
-        (Check::Quorum, _) => store::quorum(scan),
-        (Check::Clocks, _) => store::clocks(scan),
+fn evaluate(scan: &ClusterScan) -> [(Check, Vec<Verdict>); CHECKS.len()] {
+    let Some(cluster) = scan.snapshot() else {
+        return CHECKS.map(|check| (check, unchecked("no store node is reachable")));
+    };
+    let mut findings = health::assess(&cluster);
+    findings.retain(|found| found.code != Code::NoLeader || !scan.has_hidden_leader());
+    CHECKS.map(|check| {
+        let found = findings.iter().filter(|found| found.check == check).cloned().map(Verdict::Health);
+        (check, coverage(scan, &cluster, check).into_iter().chain(found).collect())
+    })
+}
+
+fn unchecked(why: &str) -> Vec<Verdict> {
+    vec![Verdict::Unchecked(why.to_owned())]
+}
+
+/// What a check has established if it has no findings, and what it could not examine.
+fn coverage(scan: &ClusterScan, cluster: &Snapshot, check: Check) -> Vec<Verdict> {
+    let pass = |detail: &str| vec![Verdict::Pass(detail.to_owned())];
+    match (check, scan.leader()) {
+        (Check::Quorum, _) if scan.has_hidden_leader() => {
+            unchecked("the last known leader is unreachable from this machine")
+        }
+        (Check::Quorum, _) => {
+            let all = cluster.voters().count();
+            pass(&format!(
+                "{all} of {all} store nodes are up; the store can lose {}",
+                all.saturating_sub(1) / 2
+            ))
+        }
+        (Check::Clocks, _) => {
+            let clocks = scan.clocks();
+            let missing = clocks.iter().filter(|(_, ahead)| ahead.is_none()).map(|(name, _)| *name);
+            let agree = format!("{} clocks agree within {}", clocks.len(), format_millis(CLOCK_SKEW_MAX_MS));
+            vec![store::unreported(missing).unwrap_or(Verdict::Pass(agree))]
+        }
         (_, None) => unchecked("no leader is reachable"),
-        (Check::Certificates, Some(leader)) => store::trust(leader),
+        (Check::Certificates, Some(leader)) => store::pass_if_all_reported(
+            leader,
+            true,
+            "no certificate needs attention, and all nodes trust each other",
+        ),
         (Check::Disk, Some(leader)) => {
             store::pass_if_all_reported(leader, false, "no store node has a slow or full disk")
         }
         (Check::Versions, Some(leader)) => store::versions(leader),
-        (Check::Frontends, Some(leader)) => service::frontends(&leader.status, &scan.frontends),
-        (Check::Pools | Check::Ranges, Some(leader)) => match &scan.pools {
-            Ok(pools) if check == Check::Pools => service::pools(pools, &leader.warnings()),
-            Ok(pools) => service::ranges(pools, &scan.frontends),
+        (Check::Frontends, _) => {
+            let all = &cluster.status.relationships;
+            match all.iter().find(|r| ["RECOVER", "UNKNOWN"].contains(&r.state.as_str())) {
+                Some(r) => unchecked(&format!("{} is {}: {}; try again shortly", r.name, r.state, r.reason)),
+                None => pass(&format!("all relationships are NORMAL ({})", all.len())),
+            }
+        }
+        (Check::Pools | Check::Ranges, _) => match &scan.pools {
             Err(why) => unchecked(why),
+            Ok(_) if !cluster.status.data_loss.is_empty() => unchecked("the store has lost data"),
+            Ok(_) if check == Check::Pools => pass("no pool is over 90% full"),
+            Ok(_) => pass("no closed ranges"),
         },
-        (_, Some(_)) => vec![Verdict::Pass("no other warnings".to_owned())],
-    };
-    verdicts.extend(warnings::findings(scan, check));
-    verdicts
+        _ => pass("no other warnings"),
+    }
 }

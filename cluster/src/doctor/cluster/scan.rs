@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_admin::health::Snapshot;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
@@ -93,10 +94,61 @@ impl ClusterScan {
     pub(super) fn best(&self) -> Option<&NodeResponse> {
         self.leader().or_else(|| self.responses.iter().max_by_key(|response| response.status.applied_index))
     }
+
+    /// Whether a node follows a leader that this machine cannot reach.
+    pub(super) fn has_hidden_leader(&self) -> bool {
+        let follows_one = |NodeResponse { status, nodes, .. }: &NodeResponse| {
+            self.response_from(&status.leader).is_none()
+                && nodes.iter().any(|node| node.name == status.leader && node.reachable)
+        };
+        self.leader().is_none() && self.responses.iter().any(follows_one)
+    }
+
+    /// The input of the health model, or `None` if no node responded.
+    pub(super) fn snapshot(&self) -> Option<Snapshot> {
+        let NodeResponse { mut status, mut nodes, .. } = self.best()?.clone();
+        // Only a leader tracks the other nodes and collects their warnings.
+        if self.leader().is_none() {
+            status.leader.clear();
+            nodes.iter_mut().for_each(|node| node.reachable = self.response_from(&node.name).is_some());
+            let mut seen = BTreeSet::new();
+            let warnings = self.responses.iter().flat_map(NodeResponse::warnings);
+            status.coded_warnings = warnings.filter(|warning| seen.insert(warning.text.clone())).collect();
+        }
+        let clocks = self.clocks().into_iter().filter_map(|(name, ahead)| Some((name.to_owned(), ahead?)));
+        Some(Snapshot {
+            status,
+            nodes,
+            frontends: self.frontends.clone(),
+            pools: self.pools.clone().unwrap_or_default().pools,
+            clocks: Some(clocks.collect()),
+            // The profile has a separate check.
+            profile: Vec::new(),
+        })
+    }
+
+    /// How many milliseconds each clock is ahead of this machine's, where known.
+    pub(super) fn clocks(&self) -> Vec<(&str, Option<i128>)> {
+        let ahead = |response: Option<&NodeResponse>, role, name: &str| {
+            let (time, (before, after)) =
+                (response?.process_info(role, name)?.unix_ms, response?.between_unix_ms);
+            (time > 0).then(|| i128::from(time) - i128::from(time.min(after).max(before)))
+        };
+        let Some(best) = self.best() else { return Vec::new() };
+        let mut clocks = vec![("this machine", Some(0))];
+        for v1::StoreNodeInfo { name, .. } in &best.nodes {
+            clocks.push((name.as_str(), ahead(self.response_from(name), Role::Store, name)));
+        }
+        let partners = best.status.relationships.iter().flat_map(|r| [&r.primary, &r.secondary]);
+        for name in partners.filter(|name| !name.is_empty()).collect::<BTreeSet<_>>() {
+            clocks.push((name.as_str(), ahead(Some(best), Role::Frontend, name)));
+        }
+        clocks
+    }
 }
 
 impl NodeResponse {
-    pub(super) fn warnings(&self) -> Vec<v1::Warning> {
+    fn warnings(&self) -> Vec<v1::Warning> {
         v1::Warning::received(&self.status.coded_warnings, &self.status.warnings).collect()
     }
 
@@ -114,7 +166,7 @@ impl NodeResponse {
         all.into_iter().map(|(role, name)| (name.as_str(), self.process_info(role, name))).collect()
     }
 
-    pub(super) fn process_info(&self, role: Role, name: &str) -> Option<&v1::ProcessInfo> {
+    fn process_info(&self, role: Role, name: &str) -> Option<&v1::ProcessInfo> {
         let mut processes = self.status.processes.iter();
         processes.find(|process| process.role == role.as_str() && process.name == name)?.info.as_ref()
     }

@@ -19,8 +19,6 @@ fn healthy(nodes: usize) -> ClusterScan {
         info: Some(v1::ProcessInfo {
             version: "1.0.0".to_owned(),
             unix_ms: NOW_MS - 900,
-            authority: "old".to_owned(),
-            trusted: vec!["old".to_owned()],
             ..Default::default()
         }),
     };
@@ -72,8 +70,8 @@ fn make_unreachable(cluster: &mut ClusterScan, at: usize) {
 
 #[track_caller]
 fn expect(cluster: &ClusterScan, check: Check, expected: &str) {
-    let text =
-        render(if check == Check::Reach { store::connectivity(cluster) } else { evaluate(cluster, check) });
+    let mut all = evaluate(cluster).into_iter().chain([(Check::Reach, store::connectivity(cluster))]);
+    let text = render(all.find(|(each, _)| *each == check).unwrap().1);
     assert!(text.contains(expected), "{check:?}: {text}");
 }
 
@@ -94,7 +92,7 @@ fn distinguishes_blocked_path_from_node_down() {
     expect(&cluster, Check::Reach, "s1 cannot reach s5 at s5:7547, although this machine can");
     make_unreachable(&mut cluster, 4);
     expect(&cluster, Check::Reach, "s5 is unreachable");
-    expect(&cluster, Check::Quorum, "4 of 5 store nodes are up: the store can lose 1 more");
+    expect(&cluster, Check::Quorum, "4 of 5 store nodes are up (unreachable: s5): the store can lose 1 more");
     expect(&cluster, Check::Clocks, "not checked");
     make_unreachable(&mut cluster, 3);
     expect(&cluster, Check::Reach, "this machine cannot reach s4 at s4:7547, although the leader can");
@@ -112,7 +110,7 @@ fn checks_that_need_the_leader_are_skipped_without_it() {
         expect(&cluster, check, "not checked");
     }
     cluster.responses.iter_mut().for_each(|answer| answer.status.leader.clear());
-    expect(&cluster, Check::Quorum, "there is no leader, although 2 of 3");
+    expect(&cluster, Check::Quorum, "has no leader: 2 of 3");
     make_unreachable(&mut cluster, 0);
     expect(&cluster, Check::Quorum, "no quorum");
 }
@@ -127,60 +125,5 @@ fn reports_the_outlier_clock() {
         .responses
         .iter_mut()
         .for_each(|answer| answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005));
-    expect(&cluster, Check::Clocks, "the clock of this machine is 1m ahead");
-    assert_eq!(render(evaluate(&cluster, Check::Clocks)).matches("remedy").count(), 1);
-}
-
-#[test]
-fn detects_ca_mismatch_between_followers() {
-    let mut cluster = healthy(3);
-    let processes = &mut cluster.responses[0].status.processes;
-    processes[2].info.as_mut().unwrap().authority = "new".to_owned();
-    for at in [0, 2, 3] {
-        processes[at].info.as_mut().unwrap().trusted.push("new".to_owned());
-    }
-    expect(&cluster, Check::Certificates, "s2 does not trust the CA of s3");
-    let mut cluster = healthy(3);
-    cluster.responses[0].status.processes[1].info.as_mut().unwrap().trusted.push("stolen".to_owned());
-    expect(&cluster, Check::Certificates, "s2 also trusts stolen");
-}
-
-#[test]
-fn reports_every_store_warning() {
-    let mut cluster = healthy(3);
-    cluster.responses[0].status.warnings =
-        ["something new", "not all frontends run 2.0.0: upgrade fe (1.0.0), one at a time"]
-            .map(str::to_owned)
-            .into();
-    expect(&cluster, Check::Warnings, "something new\n  remedy");
-    expect(&cluster, Check::Versions, "store nodes first");
-    let slow = v1::Warning::new(v1::WarningCode::DiskSlow, "not all is well".to_owned());
-    let future = v1::Warning { code: 999, text: "from a later release".to_owned(), ..Default::default() };
-    cluster.responses[0].status.coded_warnings = vec![slow, future];
-    expect(&cluster, Check::Disk, "not all is well\n  remedy: stop that node");
-    expect(&cluster, Check::Warnings, "from a later release\n  remedy");
-}
-
-#[test]
-fn pool_and_closed_range_thresholds_are_ten_percent() {
-    let run_check = |leased, closed: u128, closed_last_ms, check| {
-        let mut cluster = healthy(3);
-        let leases = |state: v1::LeaseState, count| v1::StateCount { state: state.into(), count };
-        let pool = v1::PoolInfo {
-            slots: 100_u128.to_be_bytes().to_vec(),
-            closed: closed.to_be_bytes().to_vec(),
-            closed_last_ms,
-            leases: vec![leases(v1::LeaseState::Active, leased), leases(v1::LeaseState::Free, 9)],
-            ..Default::default()
-        };
-        cluster.pools = Ok(v1::ListPoolsAnswer { pools: vec![pool], ..Default::default() });
-        cluster.frontends =
-            vec![v1::FrontendInfo { name: "fe".to_owned(), ranges_closed: 1, ..Default::default() }];
-        render(evaluate(&cluster, check))
-    };
-    assert!(run_check(90, 0, 0, Check::Pools).starts_with("ok"));
-    assert!(run_check(91, 0, 0, Check::Pools).contains("91 of 100"));
-    assert!(run_check(0, 9, 60_000, Check::Ranges).starts_with("ok"));
-    assert!(run_check(0, 10, 60_000, Check::Ranges).contains("for up to 1m"));
-    assert!(run_check(0, 1, u64::MAX, Check::Ranges).contains("declare-down fe`"));
+    expect(&cluster, Check::Clocks, "x, clocks: the clock of this machine is 1m ahead");
 }

@@ -9,6 +9,7 @@
 mod connect;
 mod error;
 mod established;
+mod expiry;
 mod half_open;
 mod join;
 mod listen;

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use leasehold_proto::v1::Warning;
+
 use super::error::TlsError;
+use super::expiry::{ca_warning, certificate_warning};
 use super::material::{Material, TlsFiles};
 use super::watch::{self, MutualTls};
 use crate::identity::Identity;
@@ -67,10 +70,11 @@ impl Security {
         }
     }
 
-    /// A warning if this node's certificate has expired or will soon.
+    /// Warnings about the expiry of this node's certificate and its CA.
     #[must_use]
-    pub fn expiry_warning(&self) -> Option<String> {
-        watch::expiry_warning(&*self.material()?, watch::unix_now())
+    pub fn warnings(&self) -> Vec<Warning> {
+        let (Some(material), now) = (self.material(), watch::unix_now()) else { return Vec::new() };
+        certificate_warning(&material, now).into_iter().chain(ca_warning(&material, now)).collect()
     }
 
     /// This node's identity, or `None` in plaintext mode.

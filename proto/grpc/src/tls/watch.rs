@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::error::TlsError;
+use super::expiry::certificate_warning;
 use super::material::{Material, TlsFiles};
 use super::origin::RevokedBefore;
 
@@ -38,9 +39,6 @@ struct State {
     /// When the last expiry warning was logged, and how many of [`WARN_THRESHOLDS_SECS`] had been crossed.
     last_warning: Option<(Instant, usize)>,
 }
-
-/// How long before expiry the warnings start, capped at a third of the validity period.
-const WARN_BEFORE_SECS: i64 = 30 * 86_400;
 
 /// Crossing one of these remaining lifetimes triggers an immediate warning.
 const WARN_THRESHOLDS_SECS: [i64; 3] = [7 * 86_400, 86_400, 0];
@@ -100,11 +98,11 @@ impl MutualTls {
         let left = state.material.not_after_unix_secs().saturating_sub(now);
         let crossed = WARN_THRESHOLDS_SECS.iter().filter(|threshold| left <= **threshold).count();
         if state.last_warning.is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous)
-            && let Some(warning) = expiry_warning(&state.material, now)
+            && let Some(warning) = certificate_warning(&state.material, now)
         {
-            // Log reference: This process's certificate expires within 30 days or has expired. Renew it as described
-            // in docs/guides/certificates.md.
-            tracing::warn!(event = "certificate_expires", cert = %self.files.cert.display(), "{warning}");
+            // Log reference: This process's certificate expires within 30 days, has expired, or has missed its
+            // automatic renewal. Renew it as described in docs/guides/certificates.md.
+            tracing::warn!(event = "certificate_expires", cert = %self.files.cert.display(), "{}", warning.text);
             state.last_warning = Some((Instant::now(), crossed));
         }
         Arc::clone(&state.material)
@@ -156,25 +154,6 @@ impl MutualTls {
 pub(super) fn unix_now() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// A warning if this node's certificate has expired or will soon.
-pub(super) fn expiry_warning(material: &Material, now_unix_secs: i64) -> Option<String> {
-    let (from, until) = (material.not_before_unix_secs(), material.not_after_unix_secs());
-    let left = until.saturating_sub(now_unix_secs);
-    if left > WARN_BEFORE_SECS.min(until.saturating_sub(from) / 3) {
-        return None;
-    }
-    let remedy = "renew it with `leasehold certs renew` (no restart is needed)";
-    Some(match left {
-        ..=0 => {
-            format!(
-                "the certificate has expired: existing connections stay open, but new ones are refused; {remedy}"
-            )
-        }
-        1..=172_800 => format!("the certificate expires in {} hours: {remedy}", left / 3600),
-        _ => format!("the certificate expires in {} days: {remedy}", left / 86_400),
-    })
 }
 
 fn stamps(files: &TlsFiles) -> [Stamp; 4] {

@@ -19,12 +19,25 @@ pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {
 /// All pool generations, sorted by name and ID. Uses only replicated state, so all nodes agree at a given revision.
 pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
     let mut pools: Vec<v1::PoolInfo> =
-        replica.machine.pool_views().map(|view| info(replica, &view)).collect();
+        replica.machine.pool_views().map(|view| info(replica, &view, true)).collect();
     pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     pools
 }
 
-fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
+/// Like [`pools`], but cheap enough for every scrape. Counting shares scans a pool's leases, so it is done only where
+/// closed ranges may leave too little for new clients.
+pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
+    let pools = replica.machine.pool_views().map(|view| {
+        let set_aside = replica.full_pools.set_aside(view.id);
+        let leases: u128 = view.leases.iter().map(|(_, count)| u128::from(*count)).sum();
+        let is_tight = view.closed > 0 && view.closed + leases + set_aside > view.slots / 5 * 4;
+        v1::PoolInfo { set_aside: set_aside.try_into().unwrap_or(u64::MAX), ..info(replica, &view, is_tight) }
+    });
+    pools.collect()
+}
+
+fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
+    let shares = if with_shares { replica.machine.pool_shares(view.id) } else { Vec::new() };
     let bytes = |count: u128| count.to_be_bytes().to_vec();
     let relationship = replica.machine.network().and_then(|n| n.relationship(view.relationship));
     v1::PoolInfo {
@@ -44,7 +57,7 @@ fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
         closed_last_ms: view.closed_until.map_or(0, |until| until.last.as_millis()),
         leases: view.leases.iter().filter(|(_, count)| *count > 0).map(state_count).collect(),
         set_aside: 0,
-        shares: replica.machine.pool_shares(view.id).into_iter().map(share).collect(),
+        shares: shares.into_iter().map(share).collect(),
     }
 }
 

@@ -1,11 +1,37 @@
 //! The status of the cluster and its store nodes, as seen by this node.
 
 use leasehold_proto::v1;
+use leasehold_store_raft::NodeMetrics;
 use tonic::Status;
 
 use super::{AdminService, errors, pools, processes, reservations, view, warnings};
-use crate::replica::lock;
+use crate::replica::{Replica, lock};
 use crate::service::redirect::not_leader;
+
+/// The part of the status from which health is assessed. `own` is this node's name, and `older` lists the store nodes
+/// that are not upgraded yet.
+pub(crate) fn health(
+    replica: &Replica,
+    metrics: &NodeMetrics,
+    nodes: view::Processes,
+    own: &str,
+    older: &[String],
+) -> v1::StatusAnswer {
+    let warnings = warnings::all(replica, metrics, &nodes, older);
+    v1::StatusAnswer {
+        node: own.to_owned(),
+        leader: metrics.leader.as_ref().map(|leader| leader.name.clone()).unwrap_or_default(),
+        relationships: view::relationships(replica),
+        processes: processes::reachable(replica, nodes, own),
+        data_loss: replica.machine.data_loss().iter().map(Into::into).collect(),
+        cluster_time_ms: replica.time().as_millis(),
+        network_version: replica.machine.network().map_or(0, |n| n.version),
+        grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
+        warnings: warnings.iter().map(|warning| warning.text.clone()).collect(),
+        coded_warnings: warnings,
+        ..Default::default()
+    }
+}
 
 impl AdminService {
     pub(super) async fn summary(&self) -> v1::StatusAnswer {
@@ -14,34 +40,24 @@ impl AdminService {
         let processes = self.node.processes();
         let mut replica = lock(&self.replica);
         replica.refresh_states();
-        let warnings = warnings::all(&replica, &metrics, &processes, &self.older_members(&replica.machine));
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
         let (unconfirmed_leases, unconfirmed_reservations) = replica.machine.unconfirmed();
         v1::StatusAnswer {
             cluster: cluster.to_owned(),
             cluster_id: replica.machine.cluster_id().0,
-            data_loss: replica.machine.data_loss().iter().map(Into::into).collect(),
-            node: self.name.clone(),
-            leader: metrics.leader.map(|l| l.name).unwrap_or_default(),
             term: metrics.term,
             applied_index: replica.machine.applied().0,
-            cluster_time_ms: replica.time().as_millis(),
-            network_version: replica.machine.network().map_or(0, |n| n.version),
             leases: pools::lease_totals(&replica.machine),
-            relationships: view::relationships(&replica),
             incarnation: u32::from(incarnation),
-            grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
             frontends_awaited: replica.machine.awaited_frontends().map(ToString::to_string).collect(),
             frontends_handed_over: replica.machine.frontends_handed_over().map(ToString::to_string).collect(),
             pools_not_held: replica.machine.pools_ahead().map(str::to_owned).collect(),
-            warnings: warnings.iter().map(|warning| warning.text.clone()).collect(),
-            coded_warnings: warnings,
             reservations: reserved.all,
             reservations_waiting: reserved.waiting,
             fixed_leases: reserved.leased,
             unconfirmed_leases,
             unconfirmed_reservations,
-            processes: processes::reachable(&replica, processes, &self.name),
+            ..health(&replica, &metrics, processes, &self.name, &self.older_members(&replica.machine))
         }
     }
 

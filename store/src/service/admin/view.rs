@@ -70,7 +70,7 @@ pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
 }
 
 /// All retained sessions, sorted by name and epoch, followed by the configured frontends that never had one.
-pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
+pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
     let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
     let mut owned: BTreeMap<Epoch, (u64, u64)> = BTreeMap::new();
     for range in replica.machine.ranges() {

@@ -20,7 +20,7 @@ use crate::replica::Replica;
 const NAMES_SHOWN: usize = 10;
 
 /// Returns all warnings, most important first. `older` lists the store nodes that are not upgraded yet.
-pub(crate) fn all(
+pub(super) fn all(
     replica: &Replica,
     metrics: &NodeMetrics,
     nodes: &Processes,

@@ -11,9 +11,10 @@ use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_tests::cluster::{NETWORK, binary, build_preload, configure, lay_out};
 use leasehold_tests::released;
+use serde_json::Value;
 
-use super::{SLOW, checks, command_in, doctor, expect_finding, expect_healthy};
-use crate::site::{STORES, admin_json, obtain_leases};
+use super::{SLOW, checks, command_in, doctor, expect_finding, expect_healthy, wait_for};
+use crate::site::{STORES, admin, admin_json, obtain_leases};
 
 /// Sets environment variables for future starts of a process.
 fn wrap(cluster: &mut LocalCluster, name: &str, variables: &str) {
@@ -72,12 +73,12 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     let expiring = Validity { not_before_unix_secs: now - 300 * 86_400, not_after_unix_secs: now + 9000 };
     ca.renew(&cert, expiring).unwrap();
     expect_finding("a certificate ends soon", ("certificates", "fe-a: the certificate expires"), outside);
-    expect_finding("the same, at the node", ("certificates", "expires in 2h"), || inside("fe-a"));
+    expect_finding("the same, at the node", ("certificates", "expires in 2 hours"), || inside("fe-a"));
     ca.renew(&cert, Validity::days(30).unwrap()).unwrap();
 
     admin_json(&cluster, &["frontend", "drain", "fe-b"]);
     let remedy = expect_finding("a frontend was left drained", ("frontends", "PARTNER-DOWN"), outside);
-    admin_json(&cluster, &command_in(&remedy)[2..]);
+    admin_json(&cluster, &command_in(&remedy)[1..]);
     expect_healthy(&[], all);
 
     obtain_leases(&mut cluster, 2, 1);
@@ -92,7 +93,15 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     });
     drop(intruder);
     cluster.start("fe-a").unwrap();
-    expect_finding("it is started again", ("ranges", "in pool prefixes are closed"), outside);
+    wait_for("`doctor` and `status --check` to agree on closed ranges", outside, |(_, report)| {
+        let checked: Value = serde_json::from_slice(&admin(&cluster, &["status", "--check"]).stdout).ok()?;
+        let codes =
+            |list: &Value| Vec::from_iter(list.as_array().unwrap().iter().map(|one| one["code"].clone()));
+        (codes(&report["findings"]) == ["pool_full"]
+            && codes(&report["information"]) == ["ranges_closed"]
+            && codes(&checked["health"]) == ["pool_full", "ranges_closed"])
+        .then_some(())
+    });
 
     cluster.kill("store-3").unwrap();
     expect_finding("a store node is killed", ("quorum", "one more failure will lose quorum"), outside);

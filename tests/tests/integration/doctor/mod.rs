@@ -69,8 +69,10 @@ fn expect_finding(
 ) -> String {
     let (code, found) = wait_for(fault, diagnose, |(code, report)| {
         let mut findings = report["findings"].as_array()?.iter();
-        let found =
-            findings.find(|found| found["check"] == check && text(found, "problem").contains(expected))?;
+        let found = findings.find(|found| {
+            found["check"] == check
+                && (text(found, "problem") + &found["details"].to_string()).contains(expected)
+        })?;
         Some((*code, found.clone()))
     });
     let remedy = text(&found, "remedy");

@@ -1,42 +1,26 @@
 import { useCluster } from "../cluster";
-import { Message } from "../components/Problem";
 import { Facts } from "../components/Table";
 import { EventList } from "../Events";
-import { capitalize, count } from "../format";
+import { count } from "../format";
 import { PoolRow } from "../pools/Pools";
 import { fullestFirst, mergePools } from "../pools/usage";
 import { href } from "../route";
 import { Charts } from "./Charts";
+import { Health } from "./Health";
 import { Topology } from "./Topology";
 
 const POOLS_SHOWN = 6;
 const EVENTS_SHOWN = 8;
 
 export function Overview() {
-  const { status, problem, certificate_warning, frontends, nodes, pools, events } = useCluster();
-  const own = certificate_warning ? [`your certificate: ${certificate_warning}`] : [];
-  const warnings = [...new Set([...(problem ? [] : status.warnings), ...own])];
+  const { status, problem, frontends, nodes, pools, events } = useCluster();
   const rates = frontends.flatMap(({ answers }) => answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
   const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
   return (
     <>
       <h1>Overview</h1>
-      {status.network_version === 0 && (
-        <p className="note warn">
-          Clients cannot be served until a network configuration is applied.{" "}
-          <a href={href("network")}>Configure the network.</a>
-        </p>
-      )}
-      {warnings.length > 0 && (
-        <ul className="note warn" aria-label="Warnings">
-          {warnings.map((warning) => (
-            <li key={warning}>
-              <Message>{capitalize(warning)}</Message>
-            </li>
-          ))}
-        </ul>
-      )}
+      <Health />
       <div className="figures">
         <Facts
           facts={{

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::ca::{DAY, TestCa};
 use crate::identity::Role;
-use crate::tls::watch::expiry_warning;
+use crate::tls::expiry::{ca_warning, certificate_warning};
 use crate::tls::{Material, MutualTls, Security, TlsError};
 
 #[test]
@@ -31,12 +31,15 @@ fn expiry_warning_starts_early_and_suggests_renewal() {
     let until = 1_000_000_000;
     let files = ca.issue_until("berlin", Role::Store, "s", until).files;
     let material = Material::load(&files).unwrap();
-    let warning = |days_left: i64| expiry_warning(&material, until - days_left * DAY);
+    let warning = |days_left: i64| certificate_warning(&material, until - days_left * DAY).map(|w| w.text);
     // The certificate is valid for 60 days, so the warnings begin in the last 20.
     assert_eq!(warning(21), None);
     assert!(warning(20).unwrap().contains("expires in 20 days: renew it"));
     assert!(warning(1).unwrap().contains("expires in 24 hours"));
     assert!(warning(-1).unwrap().contains("has expired: existing connections stay open"));
+    let warning = |days_left: i64| ca_warning(&material, material.ca_not_after_unix_secs() - days_left * DAY);
+    assert_eq!(warning(90), None);
+    assert_eq!(warning(89).unwrap().text, "the CA certificate expires in 89 days");
 }
 
 #[test]

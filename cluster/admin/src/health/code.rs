@@ -1,0 +1,173 @@
+//! The kinds of finding. Their names, severities and checks appear in JSON and metrics, and must stay stable.
+
+use leasehold_proto::v1::WarningCode;
+use serde::Serialize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// An operator must act. Causes exit code 7 and an alert.
+    Action,
+    Info,
+}
+
+/// The headings of `leasehold doctor`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Check {
+    File,
+    Certificates,
+    Port,
+    Process,
+    Disk,
+    Interfaces,
+    Groups,
+    Neighbours,
+    Reach,
+    Quorum,
+    Clocks,
+    Versions,
+    Frontends,
+    Pools,
+    Ranges,
+    /// The store's warnings that belong to no other check.
+    Warnings,
+}
+
+macro_rules! codes {
+    ($($code:ident($name:literal, $severity:ident, $check:ident, $plural:literal): $remedy:expr;)+) => {
+        /// A kind of finding, in order of urgency.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        pub enum Code {
+            $(#[serde(rename = $name)] $code,)+
+        }
+
+        impl Code {
+            pub const ALL: &[Self] = &[$(Self::$code,)+];
+
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$code => $name,)+ }
+            }
+
+            pub fn severity(self) -> Severity {
+                match self { $(Self::$code => Severity::$severity,)+ }
+            }
+
+            pub fn remedy(self) -> &'static str {
+                match self { $(Self::$code => $remedy,)+ }
+            }
+
+            pub(super) fn check(self) -> Check {
+                match self { $(Self::$code => Check::$check,)+ }
+            }
+
+            /// Follows the count in the summary of several problems.
+            pub(super) fn plural(self) -> &'static str {
+                match self { $(Self::$code => $plural,)+ }
+            }
+        }
+    };
+}
+
+const ENLARGE: &str = "enlarge the pool or add another to its link, then run `leasehold network apply FILE`";
+const EDIT: &str = "edit the frontend's file and restart it while the store is reachable, or edit the network \
+                    file and run `leasehold network apply FILE`";
+const INVESTIGATE: &str = "see `leasehold events` and the log of the affected process for details";
+
+codes! {
+    DataLoss("data_loss", Action, Frontends, "reports of data loss"):
+        "run `leasehold recover`, with your latest backup if you have one";
+    NoLeader("no_leader", Action, Quorum, "store nodes have no leader"):
+        "leave the frontends running. Run `systemctl start leasehold-store` on stopped nodes, and check the \
+         connections between them. If their data is lost, run `leasehold recover`";
+    ElectionBlocked("election_blocked", Action, Warnings, "store nodes cannot elect a leader"):
+        "start the missing store nodes, or run `leasehold recover` if their data is lost";
+    NoNetwork("no_network", Action, Frontends, "store nodes have no network configuration"):
+        "run `leasehold network apply FILE`";
+    RelationshipDown("relationship_down", Action, Frontends, "relationships have no frontend that is up"):
+        "start, reconnect or undrain either partner";
+    RestoreHold("restore_hold", Action, Frontends, "holds after a restore"):
+        "run `leasehold status` and start any frontends that it is waiting for; it also shows the remaining time";
+    UnknownLeases("unknown_leases", Action, Warnings, "frontends are receiving renewals of unknown leases"):
+        INVESTIGATE;
+    PoolFull("pool_full", Action, Pools, "pools are full"): ENLARGE;
+    NodesUnreachable("nodes_unreachable", Action, Quorum, "store nodes are unreachable"):
+        "run `systemctl start leasehold-store` on stopped nodes, or `leasehold doctor` to check their connections";
+    FrontendDown("frontend_down", Action, Frontends, "relationships have a frontend that is down"):
+        "run `leasehold doctor` on that frontend's machine. If it is stopped, run `systemctl start \
+         leasehold-frontend`. If it is running, it may still be serving clients: do not restart it, and fix its \
+         connection to the store";
+    FrontendDrained("frontend_drained", Action, Frontends, "relationships have a drained frontend"):
+        "a drained frontend assigns no new leases, even if its partner fails";
+    LinkDown("link_down", Action, Frontends, "links are not served by all their frontends"):
+        "run `leasehold doctor` on that frontend's machine. If it finds nothing, allow UDP port 547 in the \
+         firewall and check that relays forward to both partners";
+    UnknownLink("unknown_link", Action, Frontends, "interfaces have no configured link"): EDIT;
+    DuplicateFrontend("duplicate_frontend", Action, Frontends, "frontends are running twice"):
+        "run `leasehold doctor` on both machines to find the superseded process, and stop it with `systemctl \
+         stop leasehold-frontend`";
+    RangesBlocking("ranges_blocking", Action, Ranges, "pools are short of space because of closed ranges"): ENLARGE;
+    RangesStuck("ranges_stuck", Action, Ranges, "pools have closed ranges that will not reopen automatically"):
+        "a limited `autonomy` lets ranges reopen automatically after future crashes";
+    PoolNearlyFull("pool_nearly_full", Action, Pools, "pools are over 90% full"): ENLARGE;
+    LinkLimit("link_limit", Action, Warnings, "frontends have links at or near their lease limit"):
+        "raise `leases_per_link`, then run `leasehold network apply FILE`";
+    DiskFull("disk_full", Action, Disk, "store nodes are low on disk space"):
+        "free up space on that node's disk, or shorten `keep` under [history] in its file";
+    DiskSlow("disk_slow", Action, Disk, "store nodes have a slow disk"):
+        "stop that node, move its data directory to a faster or dedicated disk, and update `data` in its file";
+    RenewalFailing("renewal_failing", Action, Certificates, "certificates are overdue for automatic renewal"):
+        "look for `renewal_failed` in the holder's log. If the certificate has expired, run `leasehold token \
+         create --role ROLE --name NAME`, then `leasehold join TOKEN` on that machine";
+    CertificateExpiring("certificate_expiring", Action, Certificates, "certificates need renewal"):
+        "run `leasehold certs renew --dir CA_DIR CERT` on the CA's machine, and install the renewed certificate";
+    CaExpiring("ca_expiring", Action, Certificates, "certificates depend on an expiring CA"):
+        "rotate the CA, starting with `leasehold certs rotate trust --dir CA_DIR`";
+    CaUntrusted("ca_untrusted", Action, Certificates, "nodes do not trust all their peers"):
+        "copy the CA's ca.pem and crl.pem to that node";
+    CaUnused("ca_unused", Action, Certificates, "nodes trust a CA that no node uses"):
+        "complete the rotation with `leasehold certs rotate`. After `finish`, copy the CA's ca.pem and crl.pem to \
+         every node";
+    RelaysUnrestricted("relays_unrestricted", Action, Frontends, "interfaces let clients impersonate a relay"): EDIT;
+    ClockWrong("clock_wrong", Action, Clocks, "clocks are wrong"):
+        "run `timedatectl set-ntp true` there. If NTP is already on, check `timedatectl timesync-status` or \
+         `chronyc sources`";
+    DnsUpdatesFailing("dns_updates_failing", Action, Warnings, "problems with DNS updates"):
+        "run `leasehold names --unfinished` to see the DNS server's errors";
+    HistoryFailing("history_failing", Action, Warnings, "problems with the lease history"):
+        "fix the disk or file in the message, or correct [history] in that node's file";
+    UpgradeIncomplete("upgrade_incomplete", Action, Versions, "signs of an incomplete upgrade"):
+        "install the latest package on those machines and restart one process at a time, store nodes first";
+    Other("other", Action, Warnings, "other warnings"): INVESTIGATE;
+    TwoVoters("two_voters", Info, Quorum, "store nodes cannot tolerate a failure"):
+        "add a third node; see docs/guides/maintenance.md";
+    RangesClosed("ranges_closed", Info, Ranges, "pools have closed ranges after a frontend crash"):
+        "the ranges reopen automatically, and existing leases are unaffected";
+}
+
+impl From<WarningCode> for Code {
+    fn from(code: WarningCode) -> Self {
+        match code {
+            WarningCode::NodesUnreachable => Self::NodesUnreachable,
+            WarningCode::RelationshipDown => Self::RelationshipDown,
+            WarningCode::LinkDown => Self::LinkDown,
+            WarningCode::PoolFull => Self::PoolFull,
+            WarningCode::DnsUpdatesFailing => Self::DnsUpdatesFailing,
+            WarningCode::DuplicateFrontend => Self::DuplicateFrontend,
+            WarningCode::RelaysUnrestricted => Self::RelaysUnrestricted,
+            WarningCode::UnknownLink => Self::UnknownLink,
+            WarningCode::UpgradeIncomplete => Self::UpgradeIncomplete,
+            WarningCode::CertificateExpiring => Self::CertificateExpiring,
+            WarningCode::DiskFull => Self::DiskFull,
+            WarningCode::DiskSlow => Self::DiskSlow,
+            WarningCode::HistoryFailing => Self::HistoryFailing,
+            WarningCode::LinkLimit => Self::LinkLimit,
+            WarningCode::DataLoss => Self::DataLoss,
+            WarningCode::UnknownLeases => Self::UnknownLeases,
+            WarningCode::ElectionBlocked => Self::ElectionBlocked,
+            WarningCode::RenewalFailing => Self::RenewalFailing,
+            WarningCode::CaExpiring => Self::CaExpiring,
+            WarningCode::Unspecified => Self::Other,
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Groups problems into findings, and formats them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_common::output::brief;
+use serde::Serialize;
+
+use super::code::{Check, Code, Severity};
+
+/// How many of a finding's problems are shown in text. JSON has all of them.
+const DETAILS_SHOWN: usize = 3;
+
+/// All problems of one kind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub code: Code,
+    pub severity: Severity,
+    pub check: Check,
+    /// The problem, or a summary if there are several.
+    pub problem: String,
+    /// One sentence for each problem.
+    pub details: Vec<String>,
+    pub remedy: String,
+}
+
+impl Finding {
+    pub fn needs_action(&self) -> bool {
+        self.severity == Severity::Action
+    }
+
+    /// The problem and, below a summary, its first details. Text from other processes is escaped.
+    pub fn description(&self) -> String {
+        let mut lines = vec![brief(&self.problem)];
+        if self.details.len() > 1 {
+            lines.extend(self.details.iter().take(DETAILS_SHOWN).map(|detail| brief(detail)));
+        }
+        if self.details.len() > DETAILS_SHOWN {
+            lines.push(format!("and {} more", self.details.len() - DETAILS_SHOWN));
+        }
+        lines.join("\n    ")
+    }
+
+    /// The description and the remedy.
+    pub fn text(&self) -> String {
+        let label = if self.needs_action() { "remedy" } else { "note" };
+        let remedy = Vec::from_iter(self.remedy.lines().map(brief)).join("\n    ");
+        format!("{}\n  {label}: {remedy}", self.description())
+    }
+}
+
+/// Puts formatted findings under their headings. Those that need action come last, where they stay on the screen;
+/// `all_clear` takes their place if there are none.
+pub fn sections(information: &[String], actions: &[String], all_clear: &str) -> String {
+    let section = |heading: &str, findings: &[String]| {
+        (!findings.is_empty()).then(|| format!("{heading}:\n\n{}", findings.join("\n\n")))
+    };
+    let last = section("Needs action", actions).unwrap_or_else(|| all_clear.to_owned());
+    Vec::from_iter(section("For information", information).into_iter().chain([last])).join("\n\n")
+}
+
+/// Collects the results of the rules.
+#[derive(Default)]
+pub(super) struct Problems {
+    details: BTreeMap<Code, Vec<String>>,
+    advice: BTreeMap<Code, BTreeSet<String>>,
+}
+
+impl Problems {
+    pub(super) fn add(&mut self, code: Code, text: impl Into<String>) {
+        self.details.entry(code).or_default().push(text.into());
+    }
+
+    /// Adds a line before the code's general remedy, in case it has a finding.
+    pub(super) fn advise(&mut self, code: Code, advice: String) {
+        self.advice.entry(code).or_default().insert(advice);
+    }
+
+    pub(super) fn grouped(self) -> Vec<Finding> {
+        let finding = |(code, details): (Code, Vec<String>)| {
+            let problem = match details.as_slice() {
+                [only] => only.clone(),
+                all => format!("{} {}", all.len(), code.plural()),
+            };
+            let advice = self.advice.get(&code).into_iter().flatten().map(String::as_str);
+            let remedy = Vec::from_iter(advice.chain([code.remedy()])).join("\n");
+            Finding { code, severity: code.severity(), check: code.check(), problem, details, remedy }
+        };
+        self.details.into_iter().map(finding).collect()
+    }
+}
