@@ -1,8 +1,12 @@
 //! Tests the rules on synthetic data. tests/tests/integration/doctor injects real faults.
 
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::process::{CertificateHealth, unix_ms};
+use leasehold_proto_grpc::tls::Security;
 
 use super::*;
+use crate::certs::{CertificateAuthority, Validity};
 
 /// Three store nodes and the frontend `fe`.
 fn healthy() -> Snapshot {
@@ -138,6 +142,23 @@ fn reports_warnings_of_older_and_later_releases_as_plain_text() {
     cluster.status.coded_warnings =
         vec![Warning { code: 999, text: "a\nb\u{1b}".into(), ..Default::default() }];
     expect(&cluster, &[Code::Other], r"a\u000ab\u001b");
+}
+
+#[test]
+fn a_short_lived_certificate_is_healthy_until_its_renewal_is_overdue() {
+    let dir = tempfile::tempdir().unwrap();
+    let ca = CertificateAuthority::create(dir.path(), "berlin").unwrap();
+    for (name, hours_left, codes) in
+        [("new", 12, &[][..]), ("due", 5, &[]), ("late", 3, &[Code::RenewalFailing])]
+    {
+        // Valid for twelve hours, and backdated by a day.
+        let until = (unix_ms() / 1000).cast_signed() + hours_left * 3600;
+        let validity = Validity { not_before_unix_secs: until - 36 * 3600, not_after_unix_secs: until };
+        let files = ca.issue_renewing(Role::Viewer, name, validity, dir.path()).unwrap().files;
+        let security = Security::open(files).unwrap();
+        expect(&Snapshot { profile: security.warnings(), ..healthy() }, codes, "");
+        assert_eq!(CertificateHealth::of(&security).unwrap().renews, codes.is_empty());
+    }
 }
 
 #[test]
