@@ -9,6 +9,7 @@ use leasehold_proto::v1;
 use serde::Serialize;
 
 use crate::client::StoreAccess;
+use crate::health::in_use;
 use crate::options::GlobalOptions;
 use crate::view::{difference, finite_time, non_empty, state_name};
 
@@ -81,13 +82,6 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
         available: number(&info.slots).saturating_sub(in_use(info)).to_string(),
     };
     response.pools.iter().map(view).collect()
-}
-
-/// The number of addresses or prefixes unavailable to new clients.
-pub fn in_use(pool: &v1::PoolInfo) -> u128 {
-    let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
-    let leased = pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| of.count);
-    leased.chain([pool.set_aside]).map(u128::from).sum()
 }
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use leasehold_admin::commands::frontends::state_label;
-use leasehold_admin::commands::pools::in_use;
+use leasehold_admin::health::in_use;
 use leasehold_common::table::short_count;
 use leasehold_proto::event::event_label;
 use leasehold_proto::time::format_millis;
