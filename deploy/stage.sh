@@ -34,7 +34,7 @@ third_party() {
 install -D "$program" "$to/bin/leasehold"
 strip --remove-section=.comment "$to/bin/leasehold"
 
-install -Dm644 -t "$to/lib/systemd/system" deploy/systemd/*.service
+install -Dm644 -t "$to/lib/systemd/system" deploy/systemd/*.{service,timer}
 install -Dm644 deploy/systemd/leasehold.sysusers "$to/lib/sysusers.d/leasehold.conf"
 install -Dm644 deploy/systemd/leasehold.tmpfiles "$to/lib/tmpfiles.d/leasehold.conf"
 

@@ -22,6 +22,7 @@ use leasehold_migrate::{export, import, shadow};
 use crate::commands::frontend::{self, FrontendCommand};
 use crate::commands::{frontend_status, manuals, store, store_export};
 use crate::init::{self, InitCommand};
+use crate::join::{self, JoinCommand};
 use crate::{completion, config, doctor, logging, routes};
 use words::Words;
 
@@ -44,6 +45,8 @@ impl CommandFactory for Cli {
 enum Command {
     /// Create the certificates and configuration files for a new cluster.
     Init(InitCommand),
+    /// Join a cluster as a store node, frontend or user, with a token.
+    Join(JoinCommand),
     /// Import configuration, reservations and leases from Kea or ISC dhcpd.
     Import(import::ImportCommand),
     /// Compare another DHCPv6 server's responses with Leasehold's.
@@ -220,6 +223,7 @@ fn run(command: Command) -> Result<(), Failure> {
     }
     match command {
         Command::Init(command) => init::run(command),
+        Command::Join(command) => join::run(&command),
         Command::Import(command) => import::run(&command),
         Command::Shadow(command) => shadow::run(&command),
         Command::Export(command) => export::run(&command),

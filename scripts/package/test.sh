@@ -4,7 +4,7 @@
 # ten minutes, and is not part of CI. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, tarball, site, first-release, container (default: all)
+#   PART      one, tarball, site, join, first-release, container (default: all)
 #   $BASE     the base system. If it is missing, debootstrap creates it for $SUITE (default: this machine's release)
 #   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
 #   $BUILT    a directory with a prebuilt package and tarball
@@ -14,7 +14,7 @@ set -euo pipefail
 program=$(realpath "$1")
 shift
 cd "$(dirname "$0")/../.."
-all_parts=(one tarball site first-release container)
+all_parts=(one tarball site join first-release container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 

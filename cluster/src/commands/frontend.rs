@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use leasehold_admin::client::{StoreAccess, keep_renewed};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::runtime;
 use leasehold_frontend::process::{FrontendConfig, FrontendProcess, LockFile, StartError};
@@ -29,7 +30,14 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
     let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
     let process_config = process_config(file)?;
     let security = process_config.security.clone();
+    let access = StoreAccess::new(process_config.stores.clone(), security.clone()).with_learned_members();
     let running = FrontendProcess::start(process_config).map_err(|e| Failure::new(exit_kind(&e), e))?;
+    keep_renewed(access, |problem| {
+        // Log reference: The frontend's certificate is due for renewal, which failed for the reason in the message.
+        // Clients are still served, and renewal is retried. If the certificate expires, see
+        // docs/guides/maintenance.md#replace-an-expired-certificate.
+        tracing::warn!(event = "renewal_failed", "{problem}");
+    });
     let watched = Arc::new(MonitoredFrontend {
         metrics: running.metrics(),
         leasequeries: running.leasequeries(),

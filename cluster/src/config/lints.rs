@@ -14,6 +14,7 @@ use leasehold_config::parser::Table;
 use leasehold_frontend::io::InterfaceName;
 use leasehold_frontend::io::socket::SERVER_PORT;
 use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::{Material, SecurityConfig, TlsError, TlsFiles};
 use leasehold_store::history::LinesConfig;
 
@@ -26,7 +27,12 @@ const DAY_SECS: i64 = 86_400;
 
 /// Warns about a single node or an even count: four nodes tolerate no more failures than three.
 pub(super) fn check_node_count(table: &Table<'_>, store: &StoreFile) {
-    let nodes = store.process.nodes.len();
+    // Nodes that joined later are not in the file.
+    let learned = match &store.process.security {
+        SecurityConfig::Tls(files) => members::load(&files.cert).len(),
+        SecurityConfig::InsecureLoopback => 0,
+    };
+    let nodes = store.process.nodes.len().max(learned);
     if nodes == 1 {
         let message = "only one node is listed: its disk holds the only copy of the leases, and frontends cannot \
              start or be granted ranges while it is down; use three nodes in production";

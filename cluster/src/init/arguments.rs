@@ -7,11 +7,13 @@ use clap::Args;
 use leasehold_config::address::peer_address;
 use leasehold_proto::types::Prefix;
 
+use crate::setup::address::parse_address;
+
 /// Arguments of `leasehold init`.
 #[derive(Args, Debug, Default)]
 #[command(
     after_help = "Without --prefix, init prompts for the settings when run in a terminal. Without --store and \
-         --frontend, it sets up a single-machine site."
+         --frontend, it sets up this machine; add others with `leasehold token create` and `leasehold join`."
 )]
 pub(crate) struct InitCommand {
     /// Prefix of the client link to assign addresses from, such as 2001:db8:1::/64.
@@ -32,7 +34,15 @@ pub(crate) struct InitCommand {
     /// DNS servers for clients; may be repeated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub(super) dns: Vec<Ipv6Addr>,
+    /// Address at which other machines reach this one, so that they can join [default: ::1].
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_address, conflicts_with = "store")]
+    pub(super) address: Option<String>,
+    /// Keep signing keys out of the store, which disables join tokens and automatic renewal.
+    #[arg(long)]
+    pub(super) offline_ca: bool,
     /// Hostname or address of a store node; specify three or five.
+    ///
+    /// This writes files for you to copy to each machine, and implies --offline-ca.
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host, requires = "frontend")]
     pub(super) store: Vec<String>,
     /// Hostname or address of a frontend; specify two or more for failover.
@@ -51,7 +61,7 @@ pub(crate) struct InitCommand {
     /// Output directory [default: /etc/leasehold].
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
-    /// Start both services with systemd and apply the network file (single-machine sites only).
+    /// Start both services with systemd and apply the network file (not with --store).
     #[arg(long, conflicts_with_all = ["store", "dir"])]
     pub(super) start: bool,
 }

@@ -1,76 +1,98 @@
 //! The files of a new site, laid out as the package's units expect them.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::Write as _;
-use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use leasehold_admin::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
 use leasehold_admin::client::FirstStart;
 use leasehold_common::exit::Failure;
-use leasehold_config::PACKAGE_STATUS_SOCKET;
-use leasehold_proto_grpc::identity::Role;
+use leasehold_proto::v1::StoreMember;
+use leasehold_proto_grpc::files::replace;
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::signer::SIGNER_FILE;
 
-use super::site::{Node, STORE_PORT, Site};
+use super::site::{Node, Site};
 use crate::config::AnyConfig;
+use crate::setup::node_files::{NodeFiles, create_private_dir, write_error};
 
 /// Every entry that may be created in the site's directory.
-pub(super) const TOP_LEVEL: [&str; 10] = [
+pub(super) const TOP_LEVEL: [&str; 12] = [
     "store.toml",
     "frontend.toml",
     "admin.toml",
     "admin.first-start",
+    "viewer.toml",
     "network.toml",
     "authority",
     "admin",
+    "viewer",
     "store",
     "frontend",
     "machines",
 ];
-
-const STORE_METRICS_PORT: u16 = 9547;
-const FRONTEND_METRICS_PORT: u16 = 9548;
 
 /// Writes the site into an empty directory. `packaged` means that the nodes will run as the package's services.
 pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failure> {
     write_checked(&dir.join("network.toml"), &network_toml(site))?;
     create_private_dir(&dir.join("authority"))?;
     let ca = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
-    let machine = |node: &Node| -> Result<PathBuf, Failure> {
-        let Some(host) = &node.host else { return Ok(dir.to_owned()) };
-        let machine_dir = dir.join("machines").join(host);
-        create_private_dir(&machine_dir).map(|()| machine_dir)
+    let member = |node: &Node| StoreMember { name: node.name.clone(), address: site.address_of(node) };
+    let stores: Vec<StoreMember> = site.stores.iter().map(member).collect();
+    let texts = NodeFiles {
+        cluster: &site.cluster,
+        stores: &stores,
+        metrics: Some(site.metrics),
+        is_packaged: packaged,
+        has_crl: true,
+    };
+    let signer = site.has_signer.then(|| ca.signer()).transpose()?;
+    let write_role = |dir: &Path, role: Role, name: &str, text: String| {
+        write_certificate(&ca, signer.as_deref(), &dir.join(role.as_str()), role, name)?;
+        write_checked(&dir.join(format!("{role}.toml")), &text)
+    };
+    let write_node = |node: &Node, role: Role, text: String| -> Result<(), Failure> {
+        let dir = node.host.as_ref().map_or(dir.to_owned(), |host| dir.join("machines").join(host));
+        if !dir.join("viewer.toml").exists() {
+            let viewer =
+                Identity::new(ca.cluster(), role, node.name.as_str()).map_err(Failure::usage)?.viewer();
+            write_role(&dir, Role::Viewer, viewer.name(), texts.profile(Role::Viewer))?;
+        }
+        write_role(&dir, role, &node.name, text)
     };
     for node in &site.stores {
-        write_node(&ca, &machine(node)?, (Role::Store, &node.name), store_toml(site, node, packaged))?;
+        write_node(node, Role::Store, texts.store(&node.name, &site.address_of(node)))?;
     }
+    let attached = site.interface.clone().map(|name| (name, "lan".to_owned()));
     for node in &site.frontends {
-        write_node(&ca, &machine(node)?, (Role::Frontend, &node.name), frontend_toml(site, node, packaged))?;
+        write_node(
+            node,
+            Role::Frontend,
+            texts.frontend(&node.name, attached.as_slice(), site.relay_interface.as_deref()),
+        )?;
     }
     FirstStart::of(&dir.join("admin.toml")).create().map_err(|error| write_error(dir, &error))?;
-    write_node(&ca, dir, (Role::Admin, "admin"), format!("[admin]\nstore = {}\n", store_list(site)))
+    write_role(dir, Role::Admin, "admin", texts.profile(Role::Admin))
 }
 
-/// Writes `ROLE.toml`, and the certificate files in the directory `ROLE`.
-fn write_node(
+fn write_certificate(
     ca: &CertificateAuthority,
-    dir: &Path,
-    (role, name): (Role, &str),
-    text: String,
+    signer: Option<&str>,
+    cert_dir: &Path,
+    role: Role,
+    name: &str,
 ) -> Result<(), Failure> {
-    let cert_dir = dir.join(role.to_string());
-    create_private_dir(&cert_dir)?;
-    let issued = ca.issue(role, name, Validity::days(DEFAULT_DAYS)?, &cert_dir)?.files;
+    create_private_dir(cert_dir)?;
+    let issue =
+        if signer.is_some() { CertificateAuthority::issue_renewing } else { CertificateAuthority::issue };
+    let issued = issue(ca, role, name, Validity::days(DEFAULT_DAYS)?, cert_dir)?.files;
+    let signer = signer.filter(|_| role == Role::Store);
     fs::rename(&issued.cert, cert_dir.join("cert.pem"))
         .and_then(|()| fs::rename(&issued.key, cert_dir.join("key.pem")))
         .and_then(|()| fs::copy(ca.ca_file(), cert_dir.join("ca.pem")))
         .and_then(|_| fs::copy(ca.crl_file(), cert_dir.join("crl.pem")))
-        .map_err(|error| write_error(&cert_dir, &error))?;
-    let tls = format!(
-        "\n[tls]\nca = \"{role}/ca.pem\"\ncert = \"{role}/cert.pem\"\nkey = \"{role}/key.pem\"\ncrl = \"{role}/crl.pem\"\n"
-    );
-    write_checked(&dir.join(format!("{role}.toml")), &(text + &tls))
+        .and_then(|_| signer.map_or(Ok(()), |text| replace(&cert_dir.join(SIGNER_FILE), text)))
+        .map_err(|error| write_error(cert_dir, &error))
 }
 
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
@@ -88,69 +110,8 @@ fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
     })
 }
 
-fn create_private_dir(path: &Path) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| write_error(path, &error))
-}
-
-fn write_error(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::other(format!("cannot write {}: {error}", path.display()))
-}
-
 fn list(items: impl Iterator<Item = String>) -> toml::Value {
     items.collect::<Vec<_>>().into()
-}
-
-fn store_list(site: &Site) -> toml::Value {
-    list(site.stores.iter().map(Node::address))
-}
-
-fn metrics_and_log(site: &Site, port: u16, packaged: bool) -> String {
-    let log = if packaged { "\n[log]\nformat = \"journald\"\n" } else { "" };
-    format!("\n[metrics]\nlisten = \"{}\"\n{log}", SocketAddr::new(site.metrics, port))
-}
-
-fn store_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
-    let data = if packaged { "/var/lib/leasehold-store" } else { "data" };
-    let listen = if this_node.host.is_some() { "[::]" } else { "[::1]" };
-    let nodes = site.stores.iter().map(|node| {
-        format!("\n[[store.node]]\nname = \"{}\"\naddress = \"{}\"\n", node.name, node.address())
-    });
-    format!(
-        "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n\
-         # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
-         bootstrap = false\n{}\n\
-         # Lease history, shown by `leasehold history`. Remove this table to disable it.\n\
-         [history]\nkeep = \"90d\"\n{}",
-        this_node.name,
-        site.cluster,
-        nodes.collect::<String>(),
-        metrics_and_log(site, STORE_METRICS_PORT, packaged)
-    )
-}
-
-fn frontend_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
-    let mut text = format!(
-        "[frontend]\nname = \"{}\"\ncluster = \"{}\"\nstore = {}\n",
-        this_node.name,
-        site.cluster,
-        store_list(site)
-    );
-    if packaged {
-        text += &format!(
-            "status_socket = \"{PACKAGE_STATUS_SOCKET}\"\nlock_file = \"/var/lib/leasehold-frontend/lock\"\n"
-        );
-    }
-    let interface = |name: &str| format!("\n[[interface]]\nname = {}\n", toml::Value::from(name));
-    if let Some(name) = &site.interface {
-        text += &(interface(name) + "link = \"lan\"\n");
-    }
-    if let Some(name) = &site.relay_interface {
-        if site.interface.as_ref() != Some(name) {
-            text += &interface(name);
-        }
-        text += "relays = true\n";
-    }
-    text + &metrics_and_log(site, FRONTEND_METRICS_PORT, packaged)
 }
 
 fn network_toml(site: &Site) -> String {

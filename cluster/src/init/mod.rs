@@ -16,6 +16,8 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_config::PACKAGE_DIR;
 
+use crate::setup::node_files::write_error;
+use crate::setup::services::require_systemd;
 pub(crate) use arguments::InitCommand;
 use site::Site;
 
@@ -34,7 +36,7 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     }
     let site = Site::from_command(&command).map_err(Failure::usage)?;
     if command.start {
-        start::require_systemd()?;
+        require_systemd()?;
     }
     write(&site, &dir)?;
     output::print(site.summary(&dir))?;
@@ -54,10 +56,7 @@ fn ensure_unused(dir: &Path) -> Result<(), Failure> {
 
 /// Writes the files to a staging directory and moves them into place once validated.
 fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| {
-        let remedy = "run as root, or choose another directory with --dir";
-        Failure::other(format!("cannot write to {}: {error}; {remedy}", dir.display()))
-    };
+    let failed = |error: std::io::Error| write_error(dir, &error);
     fs::create_dir_all(dir).map_err(failed)?;
     let staging = tempfile::Builder::new().prefix(".init-").tempdir_in(dir).map_err(failed)?;
     // A single-machine site outside the package directory is a trial, and keeps its data in its own directory.

@@ -5,10 +5,11 @@ use std::net::Ipv6Addr;
 
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
-use nix::ifaddrs::getifaddrs;
+use leasehold_proto::types::Prefix;
 
 use super::arguments::{InitCommand, parse_host, parse_prefix};
-use super::start;
+use crate::setup::address::{local_addresses, parse_address};
+use crate::setup::services::require_systemd;
 
 const ATTEMPTS_MAX: usize = 5;
 
@@ -63,14 +64,10 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
 
 /// Returns the name and prefix of each local interface that has a routable IPv6 address.
 fn interfaces() -> Vec<(String, String)> {
-    let routed = getifaddrs().into_iter().flatten().filter_map(|interface| {
-        let (address, mask) =
-            (interface.address?.as_sockaddr_in6()?.ip(), interface.netmask?.as_sockaddr_in6()?.ip());
-        let prefix = format!("{}/{}", address & mask, mask.to_bits().count_ones());
-        (!address.is_loopback() && !address.is_unicast_link_local())
-            .then_some((interface.interface_name, prefix))
-    });
-    routed.collect()
+    let with_prefix = |(name, address, length): (String, Ipv6Addr, u32)| {
+        Some((name, Prefix::containing(address.to_bits(), length).ok()?.to_string()))
+    };
+    local_addresses().into_iter().filter_map(with_prefix).collect()
 }
 
 pub(super) fn prompt(
@@ -79,7 +76,7 @@ pub(super) fn prompt(
     input: &mut impl BufRead,
 ) -> Result<(), Failure> {
     let mut prompter = Prompter { out, input };
-    if command.store.is_empty() && !command.start {
+    if command.store.is_empty() && command.address.is_none() && !command.start {
         let question = "Store node hostnames (three or five, or none to run everything on this machine)";
         command.store = prompter.prompt_list(question, "none", &[0, 1, 3, 5], parse_host)?;
     }
@@ -133,8 +130,11 @@ pub(super) fn prompt(
             |word: &str| word.parse::<Ipv6Addr>().map_err(|_| format!("`{word}` is not an IPv6 address"));
         command.dns = prompter.prompt_list("DNS servers for clients", "none", &[], address)?;
     }
-    if command.store.is_empty() && command.dir.is_none() && !command.start && start::require_systemd().is_ok()
-    {
+    if command.store.is_empty() && command.address.is_none() {
+        let question = "Hostname or address of this machine, if other machines will join it";
+        command.address = prompter.prompt_list(question, "none", &[0, 1], parse_address)?.pop();
+    }
+    if command.store.is_empty() && command.dir.is_none() && !command.start && require_systemd().is_ok() {
         command.start =
             output::confirm("Start the services and serve clients now?", prompter.out, prompter.input);
     }

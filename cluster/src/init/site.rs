@@ -8,8 +8,9 @@ use leasehold_config::PACKAGE_DIR;
 use leasehold_proto::types::Prefix;
 
 use super::arguments::InitCommand;
+use crate::setup::address::STORE_PORT;
+use crate::setup::services::shell_quote;
 
-pub(super) const STORE_PORT: u16 = 7547;
 /// Frontends are called `fe-a` to `fe-z`.
 const FRONTENDS_MAX: usize = 26;
 
@@ -33,6 +34,9 @@ pub(super) struct Site {
     pub(super) delegated: Option<(Prefix, u8)>,
     pub(super) dns: Vec<Ipv6Addr>,
     pub(super) metrics: IpAddr,
+    /// The address of this machine's store node, if other machines can join it.
+    address: Option<String>,
+    pub(super) has_signer: bool,
 }
 
 impl Node {
@@ -40,11 +44,6 @@ impl Node {
     fn bracketed(&self) -> String {
         let host = self.host.as_deref().unwrap_or("::1");
         if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
-    }
-
-    /// The store node's `host:port`.
-    pub(super) fn address(&self) -> String {
-        format!("{}:{STORE_PORT}", self.bracketed())
     }
 }
 
@@ -83,7 +82,14 @@ impl Site {
             delegated: command.delegate.map(|prefix| (prefix, command.delegated_length.unwrap_or(56))),
             dns: command.dns.clone(),
             metrics: command.metrics.unwrap_or(Ipv6Addr::LOCALHOST.into()),
+            address: command.address.clone(),
+            has_signer: !command.offline_ca && command.store.is_empty(),
         })
+    }
+
+    /// A store node's `host:port`.
+    pub(super) fn address_of(&self, node: &Node) -> String {
+        self.address.clone().unwrap_or_else(|| format!("{}:{STORE_PORT}", node.bracketed()))
     }
 
     /// Returns one node for each distinct machine, with the services that the machine runs.
@@ -106,13 +112,24 @@ impl Site {
             };
             nodes.iter().map(name).collect::<Vec<_>>().join(", ")
         };
+        let certificates = if self.has_signer {
+            "certificates are renewed automatically"
+        } else {
+            "the certificates it issued expire in one year"
+        };
+        let joining = match self.address {
+            Some(_) if self.has_signer => {
+                "\nTo add a machine, run `leasehold token create` here and `leasehold join` there."
+            }
+            _ => "",
+        };
         format!(
             "Wrote the files for cluster `{}` to directory `{}`:
   store nodes   {} (lease history is kept for 90 days)
   frontends     {}
   network.toml  network file for link {}
   admin.toml    your administrator profile
-  authority/    the CA; keep it secret and back it up (the certificates it issued expire in one year)",
+  authority/    the CA; keep it secret and back it up ({certificates}){joining}",
             self.cluster,
             dir.display(),
             names(&self.stores),
@@ -150,10 +167,4 @@ impl Site {
         lines.push(format!("  {admin} status"));
         lines.join("\n")
     }
-}
-
-/// Quotes `text` for a shell, if necessary.
-fn shell_quote(text: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-@:".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }

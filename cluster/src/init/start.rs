@@ -5,30 +5,13 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
-use leasehold_admin::client::{FirstStart, StoreAccess};
-use leasehold_common::exit::{ExitKind, Failure};
-use leasehold_common::{output, runtime};
-use leasehold_config::AdminProfile;
+use leasehold_admin::client::FirstStart;
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
 use leasehold_proto::v1;
 
-const UNITS: [&str; 2] = ["leasehold-store", "leasehold-frontend"];
-const TIMEOUT: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(100);
-
-/// Checks that systemd is running and that the package's units are installed.
-pub(super) fn require_systemd() -> Result<(), Failure> {
-    let has_units = || {
-        Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|output| output.status.success())
-    };
-    if sd_notify::booted().unwrap_or(false) && has_units() {
-        return Ok(());
-    }
-    Err(Failure::usage(
-        "--start requires systemd and the unit files from the package; omit it and start the nodes manually",
-    ))
-}
+use crate::setup::services::{self, UNITS};
 
 pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let network = dir.join("network.toml");
@@ -39,34 +22,20 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         let then = format!("After fixing the problem, run `{apply}`");
         Failure::other(format!("the files were written, but {what}; {logs}. {then}"))
     };
-    let run = |command: &mut Command, what| {
-        if command.status().is_ok_and(|s| s.success()) { Ok(()) } else { Err(failed(what)) }
-    };
-    run(
-        Command::new("systemctl").args(["enable", "--quiet", "--now"]).args(UNITS),
-        "the services failed to start",
-    )?;
-    let profile =
-        AdminProfile::load(&dir.join("admin.toml")).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    let access = StoreAccess::new(
-        profile.store,
-        profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?,
-    );
+    if !services::enable(&UNITS) {
+        return Err(failed("the services failed to start"));
+    }
+    let access = services::open_profile(&dir.join("admin.toml"))?;
     FirstStart::of(&dir.join("admin.toml"))
         .run(&access)
         .map_err(|error| failed(&format!("bootstrapping failed: {}", error.message)))?;
-    let runtime = runtime()?;
     let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
-        let started = Instant::now();
-        while started.elapsed() < TIMEOUT {
+        let status = services::wait_for(async || {
             let request =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await);
-            if let Some(status) = runtime.block_on(request).ok().filter(is_ready) {
-                return Ok(status);
-            }
-            std::thread::sleep(POLL);
-        }
-        Err(failed(what))
+            request.await.ok().filter(is_ready)
+        });
+        status.ok_or_else(|| failed(what))
     };
     if wait_for("the store node is not responding", |status| status.incarnation > 0)?.network_version > 0 {
         return Err(Failure::other(format!(
@@ -75,10 +44,15 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         )));
     }
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
-    run(
-        Command::new(program).args(["admin", "network", "apply"]).arg(&network),
-        "the network configuration could not be applied",
-    )?;
+    let applied = Command::new(program)
+        .args(["network", "apply"])
+        .arg(&network)
+        .arg("-c")
+        .arg(dir.join("admin.toml"))
+        .status();
+    if !applied.is_ok_and(|status| status.success()) {
+        return Err(failed("the network configuration could not be applied"));
+    }
     wait_for("the frontend did not come up", |status| status.relationships.iter().all(|r| r.primary_live))?;
     output::print(
         "Both services are running. Check them with `leasehold status`, and list leases with \

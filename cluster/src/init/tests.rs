@@ -39,8 +39,8 @@ fn each_machine_gets_files_without_a_warning_and_only_its_own_keys() {
     }
     assert_eq!(
         fs::read_dir(dir.path().join("machines/d.example")).unwrap().count(),
-        2,
-        "frontend.toml and frontend"
+        4,
+        "a file and a directory each for the frontend and the viewer"
     );
     let mode = |path: &str| fs::metadata(dir.path().join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!([mode("authority"), mode("machines"), mode("admin/key.pem")], [0o700, 0o700, 0o600]);

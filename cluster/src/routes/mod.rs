@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use leasehold_admin::client::{StoreAccess, StoreArguments};
+use leasehold_admin::client::{StoreAccess, StoreArguments, keep_profile_renewed};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::{output, runtime};
@@ -103,6 +103,7 @@ fn parse_revision(text: &str) -> Result<Revision, String> {
 
 pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
+    keep_profile_renewed(&access);
     command.store.print_context();
     let exact = command.interface.iter().filter(|argument| !has_wildcard(argument));
     let router = Router {

@@ -12,6 +12,7 @@ use leasehold_proto::convert::ConvertError;
 use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, connector, endpoint};
@@ -207,6 +208,10 @@ async fn forward_messages(
         let message = FromStore::try_from(&raw)?;
         if !raw.store_addresses.is_empty() {
             peer.stores.clone_from(&raw.store_addresses);
+            if let Some(files) = config.security.files() {
+                let (cert, addresses) = (files.cert.clone(), peer.stores.clone());
+                tokio::task::spawn_blocking(move || members::save_addresses(&cert, addresses));
+            }
         }
         drop(raw);
         commits.record_received(&message, Instant::now());

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use leasehold_proto::session::RefusalReason;
 use leasehold_proto::time::format_millis;
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -37,6 +38,7 @@ pub async fn maintain(config: SessionConfig, inbox: Inbox, state: watch::Sender<
 async fn reconnect_loop(config: &SessionConfig, inbox: Inbox, state: watch::Sender<SessionState>) {
     let trust_peers = matches!(config.security, Security::Mutual(_));
     let mut search = LeaderSearch::new(config.stores.clone(), trust_peers);
+    search.set_members(&members::addresses(&[], &config.security));
     let mut failures = FailureLog::default();
     loop {
         let store = match search.step(random()) {

@@ -1,13 +1,14 @@
 //! Client for the store's `Leases` service. Fails over between nodes and resumes interrupted watches.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use crate::members;
 use crate::services::leases_client::LeasesClient;
 use crate::tls::{ExpectedServer, Security, TlsError, connector, endpoint};
 use leasehold_proto::v1::watch_leases_request::From;
@@ -25,10 +26,13 @@ const CONNECTION_WINDOW: u32 = 1 << 30;
 /// Maximum chunk size in bytes. Must fit one log entry's changes, including relay data.
 pub const CHUNK_LEN_MAX: usize = 64 << 20;
 
+type Node = (String, LeasesClient<Channel>);
+
 /// A `Leases` client for a set of store nodes.
 #[derive(Debug, Clone)]
 pub struct Feed {
-    nodes: Arc<[(String, LeasesClient<Channel>)]>,
+    nodes: Arc<Mutex<Vec<Node>>>,
+    security: Security,
     /// Index of the node that last responded.
     last: Arc<AtomicUsize>,
 }
@@ -52,15 +56,21 @@ impl Feed {
     /// # Errors
     /// Fails if an address is invalid.
     pub fn new(addresses: &[String], security: &Security) -> Result<Self, TlsError> {
-        let cluster = security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
-        let node = |address: &String| {
-            let channel = endpoint(address)?
-                .initial_stream_window_size(STREAM_WINDOW)
-                .initial_connection_window_size(CONNECTION_WINDOW)
-                .connect_with_connector_lazy(connector(security, ExpectedServer::any_store(cluster.clone())));
-            Ok((address.clone(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
-        };
-        Ok(Self { nodes: addresses.iter().map(node).collect::<Result<_, TlsError>>()?, last: Arc::default() })
+        let nodes = addresses.iter().map(|address| connect(address, security)).collect::<Result<_, _>>()?;
+        Ok(Self { nodes: Arc::new(Mutex::new(nodes)), security: security.clone(), last: Arc::default() })
+    }
+
+    fn nodes(&self) -> Vec<Node> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Adds the store nodes that this process has learned of. Returns whether any were new.
+    fn add_learned(&self) -> bool {
+        let mut learned = members::addresses(&[], &self.security);
+        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        learned.retain(|address| nodes.iter().all(|(known, _)| known != address));
+        nodes.extend(learned.iter().flat_map(|address| connect(address, &self.security)));
+        !learned.is_empty()
     }
 
     /// Returns the selected leases at a single revision. Falls back to a node without a leader only if no other
@@ -89,16 +99,29 @@ impl Feed {
         }
     }
 
-    /// Tries each node once, starting with the one that last responded.
+    /// Looks for new nodes only if all known ones fail, because that reads a file.
     async fn first_chunk<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
         &self,
         chunk_timeout: Duration,
         call: impl Fn(LeasesClient<Channel>) -> F,
     ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
+        match self.try_nodes(chunk_timeout, &call).await {
+            Err(FeedError::Unavailable(_)) if self.add_learned() => {}
+            result => return result,
+        }
+        self.try_nodes(chunk_timeout, &call).await
+    }
+
+    /// Tries each node once, starting with the one that last responded.
+    async fn try_nodes<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
+        &self,
+        chunk_timeout: Duration,
+        call: impl Fn(LeasesClient<Channel>) -> F,
+    ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
         let (mut errors, mut is_too_old) = (Vec::new(), false);
-        let first = self.last.load(Ordering::Relaxed);
-        for at in (first..first + self.nodes.len()).map(|at| at % self.nodes.len()) {
-            let (address, node) = &self.nodes[at];
+        let (nodes, first) = (self.nodes(), self.last.load(Ordering::Relaxed));
+        for at in (first..first + nodes.len()).map(|at| at % nodes.len()) {
+            let (address, node) = &nodes[at];
             let opened = async {
                 let mut stream =
                     timeout(NODE_TIMEOUT, call(node.clone())).await.map_err(|_| timed_out())??.into_inner();
@@ -124,6 +147,15 @@ impl Feed {
         }
         Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(errors.join("; ")) })
     }
+}
+
+fn connect(address: &str, security: &Security) -> Result<Node, TlsError> {
+    let cluster = security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
+    let channel = endpoint(address)?
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .connect_with_connector_lazy(connector(security, ExpectedServer::any_store(cluster)));
+    Ok((address.to_owned(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
 }
 
 fn timed_out() -> Status {

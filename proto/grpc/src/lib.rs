@@ -6,6 +6,7 @@
 pub mod feed;
 pub mod files;
 pub mod identity;
+pub mod members;
 pub mod process;
 pub mod signer;
 pub mod tls;

@@ -37,7 +37,7 @@ block_names() { blocks "$1" | cut -f1,2 | sed "s,^,$1\t,"; }
 
 # The sections that tests/manual/not-run.txt leaves to this test. tests/manual runs the rest.
 required_blocks() {
-    block_names getting-started | grep -vE 'Start the services|Apply the network file|Check the cluster|Try a failover'
+    block_names getting-started | grep -vE 'Join the other machines|Edit the network file|Check the cluster|Try a failover'
     block_names guides/maintenance | grep Upgrade
 }
 

@@ -59,6 +59,10 @@ impl<R: Replicated> Inner<R> {
         self.replica.lock().unwrap_or_else(PoisonError::into_inner).lineage()
     }
 
+    pub(crate) fn invites(&self, name: &str) -> bool {
+        self.replica.lock().unwrap_or_else(PoisonError::into_inner).invites(name)
+    }
+
     pub(crate) fn blocked_election(&self) -> Option<BlockedElection> {
         let last = self.log.last();
         self.channels.election().blocked(last)

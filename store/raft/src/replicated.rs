@@ -56,6 +56,11 @@ pub trait Replicated: Send + 'static {
         RaftLineage::default()
     }
 
+    /// Whether this node may become a voter without being listed in the leader's node file.
+    fn invites(&self, _name: &str) -> bool {
+        false
+    }
+
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
         None
     }

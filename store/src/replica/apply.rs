@@ -89,6 +89,10 @@ impl Replicated for Replica {
         }
     }
 
+    fn invites(&self, name: &str) -> bool {
+        self.machine.joined("store", name).is_some()
+    }
+
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
         self.history.clone().map(|history| history as _)
     }

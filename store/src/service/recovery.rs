@@ -12,8 +12,10 @@ use futures::stream::BoxStream;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Role, check_name};
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::services::recovery_server::Recovery;
 use leasehold_proto_grpc::tls;
+use leasehold_proto_grpc::tls::SecurityConfig;
 use leasehold_store_formats::export::Draft;
 use leasehold_store_raft::{NodeAddress, RaftNode, Replicated};
 use sha2::{Digest, Sha256};
@@ -236,6 +238,18 @@ fn subject(plan: &v1::RecoveryPlan) -> String {
     format!("restore as cluster {id}{options}")
 }
 
+/// The nodes in the node file, and those that joined later. Neither list is lost with the data directory.
+fn listed(config: &StoreConfig) -> Vec<v1::PlanMember> {
+    let mut all: Vec<_> = config.nodes.iter().map(member).collect();
+    if let SecurityConfig::Tls(files) = &config.security {
+        let learned = members::load(&files.cert)
+            .into_iter()
+            .filter(|node| config.nodes.iter().all(|listed| listed.name != node.name));
+        all.extend(learned.map(|node| v1::PlanMember { name: node.name, address: node.address }));
+    }
+    all
+}
+
 #[tonic::async_trait]
 impl Recovery for RecoveryService {
     type DownloadExportStream = Pieces;
@@ -254,7 +268,7 @@ impl Recovery for RecoveryService {
             address: self.config.advertise.clone(),
             state: Some(v1::NodeState { is_leader, ..state }),
             members: view::store_nodes(&metrics, &self.node.processes()),
-            listed: self.config.nodes.iter().map(member).collect(),
+            listed: listed(&self.config),
             plan: plan.filter(|plan| plan.cluster_id != state.cluster_id),
             exports: self.plans.exports(),
             hellos: self.hellos.list(),

@@ -28,22 +28,44 @@ add_machine desk 10
 for number in 1 2 3; do add_machine dhcp$number 1$number; done
 stores=(dhcp1 dhcp2 dhcp3)
 site=$WORK/desk/etc/leasehold
-machine=desk
+# Seven commands, and no files copied. The placeholders work verbatim, because `join` also accepts a file name.
+machine=dhcp1
+run '--address' 'Both services are running'
+run '--role store'
+grep ^lh1- "$WORK/last.log" | tee "$WORK"/dhcp{2,3}/home/STORE_TOKEN >/dev/null
+run '--role frontend'
+grep ^lh1- "$WORK/last.log" >"$WORK/dhcp2/home/FRONTEND_TOKEN"
+machine=dhcp2 run STORE_TOKEN 'store-2 is one of 2'
+machine=dhcp3 run STORE_TOKEN 'store-3 is one of 3'
+machine=dhcp2 run FRONTEND_TOKEN 'fe-b is up'
+machine=router run 'leasehold load'
+
+run 'network apply' unchanged
+diff <(block toml 1) <(tail -n +3 "$WORK/dhcp1/etc/leasehold/network.toml") >"$WORK/last.log" ||
+    fail "init writes a different network from what $current_page shows"
+machine=dhcp3 poll 'status --check' 'no problems found'
+machine=dhcp2 poll 'leasehold leases' ACTIVE
+wait_until prints NORMAL on dhcp1 leasehold status
+
+run 'frontend drain'
+poll 'leasehold status' PARTNER-DOWN
+machine=router run 'leasehold load'
+run 'frontend undrain'
+
+page docs/guides/maintenance.md dhcp1
+run '--role admin' 'leasehold status'
+wait_until on dhcp3 leasehold token list
+run '--name fe-b' 'no restart is needed'
+crash frontend dhcp1 dhcp2
+crash store "${stores[@]}"
+rm -rf "$WORK"/dhcp?/{etc/leasehold/*,var/lib/*,home/.config}
+
+page docs/guides/planning.md desk
 run '--store' 'Wrote the files'
 keep 'cd /etc/leasehold'
 run 'scp -r machines'
 for host in "${stores[@]}"; do run "ssh root@$host"; done
 run 'network apply' 'version 1'
-wait_until is_healthy
-poll 'status --check' 'no problems found'
-prelude='' machine=router run 'leasehold load'
-poll 'leasehold leases' ACTIVE
-diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/last.log" || fail "init writes a different network from what $current_page shows"
-
-run 'frontend drain'
-poll 'leasehold status' PARTNER-DOWN
-prelude='' machine=router run 'leasehold load'
-run 'frontend undrain'
 wait_until is_healthy
 
 # Add a link and a frontend for it, then remove both, so that the site matches the other pages again.

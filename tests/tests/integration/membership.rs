@@ -4,6 +4,7 @@
 
 mod bootstrap;
 mod clients;
+mod joining;
 mod site;
 
 use std::fs;
@@ -28,10 +29,8 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
         site.admin_json(&["nodes", "remove", "store-4"]);
         // Remove the leader, the only node listed in the frontend's file and the admin profile.
         site.admin_json(&["nodes", "lead", "store-1"]);
-        let removed = site.admin_json(&["nodes", "remove", "store-1"]);
-        assert!(removed["warnings"].to_string().contains(&site.address("store-5")), "{removed}");
+        site.admin_json(&["nodes", "remove", "store-1"]);
         let remaining = ["store-2", "store-3", "store-5"];
-        site.write_profile(&remaining);
         for name in ["store-4", "store-1"] {
             assert_eq!(site.wait_exit(name), Some(1));
             site.wait_logged(name, REMOVED);

@@ -146,7 +146,7 @@ fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
 #[ignore = "needs extra packages"]
 fn all_dirs_that_init_writes_are_rotated() {
     for (machines, cert_dirs) in [
-        ("", &["admin", "store", "frontend"][..]),
+        (" --offline-ca", &["admin", "store", "frontend", "viewer"][..]),
         (
             " --store a,b,c --frontend a,d",
             &["admin", "machines/a/store", "machines/a/frontend", "machines/c/store", "machines/d/frontend"]

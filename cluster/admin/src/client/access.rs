@@ -13,6 +13,7 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::progress;
 use leasehold_config::PACKAGE_DIR;
 use leasehold_proto_grpc::feed::Feed;
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
@@ -71,6 +72,7 @@ pub struct StoreAccess {
     is_interactive: bool,
     /// Until this time, calls are also retried if the nodes seem to be starting.
     start_deadline: Option<Instant>,
+    uses_learned_members: bool,
 }
 
 type Connection = (String, Channel);
@@ -86,6 +88,7 @@ impl StoreAccess {
             last: None,
             is_interactive: false,
             start_deadline: None,
+            uses_learned_members: false,
         }
     }
 
@@ -100,6 +103,12 @@ impl StoreAccess {
         Self { start_deadline: Some(Instant::now() + START_TIMEOUT), ..self }
     }
 
+    /// Falls back to the store nodes that this client has learned of.
+    #[must_use]
+    pub fn with_learned_members(self) -> Self {
+        Self { uses_learned_members: true, ..self }
+    }
+
     /// Returns a client for a series of calls. It reuses the connection to the last node that responded.
     pub fn sticky(&self) -> Self {
         Self { last: Some(Arc::default()), ..self.clone() }
@@ -112,6 +121,20 @@ impl StoreAccess {
 
     pub fn addresses(&self) -> &[String] {
         &self.addresses
+    }
+
+    /// The addresses to try, starting with the configured ones.
+    pub fn known_addresses(&self) -> Vec<String> {
+        if self.uses_learned_members {
+            members::addresses(&self.addresses, &self.security)
+        } else {
+            self.addresses.clone()
+        }
+    }
+
+    /// Whether the store renews this client's certificate.
+    pub(crate) fn is_renewing(&self) -> bool {
+        self.security.material().is_some_and(|material| material.renew_at_unix_secs().is_some())
     }
 
     pub fn security(&self) -> &Security {
@@ -215,7 +238,7 @@ impl StoreAccess {
     ) -> Result<T, AdminError> {
         // Each address, with the node that redirected to it, if any.
         let mut next: VecDeque<(String, Option<String>)> =
-            self.addresses.iter().map(|address| (address.clone(), None)).collect();
+            self.known_addresses().into_iter().map(|address| (address, None)).collect();
         let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
         let mut connected = last().and_then(|mut last| last.take()).map(|(address, client)| {
             next.push_front((address, None));

@@ -16,6 +16,7 @@ use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use super::access::StoreAccess;
 use super::contexts::Contexts;
 use super::first_start::FirstStart;
+use super::renewal::keep_profile_renewed;
 
 /// Set on each option, because `next_help_heading` would also apply to a command's later options.
 const HEADING: &str = "Connection options";
@@ -77,7 +78,9 @@ impl StoreArguments {
     pub fn access(&self) -> Result<StoreAccess, Failure> {
         let AdminProfile { store, security, .. } = self.profile()?;
         let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-        Ok(StoreAccess::new(store, security).interactive())
+        let access = StoreAccess::new(store, security).interactive();
+        // `--store` selects particular nodes.
+        Ok(if self.store.is_empty() { access.with_learned_members() } else { access })
     }
 
     /// The source given explicitly with `-c`, `--store` or the TLS options.
@@ -115,10 +118,11 @@ impl StoreArguments {
         }
     }
 
-    /// Like [`Self::access`], but first bootstraps the cluster of a new site. See [`FirstStart::run`].
+    /// Like [`Self::access`], but first bootstraps a new site ([`FirstStart::run`]) and renews the certificate.
     pub fn access_or_bootstrap(&self) -> Result<StoreAccess, Failure> {
         let access = self.access()?;
         self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
+        keep_profile_renewed(&access);
         Ok(access.wait_for_start())
     }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::PACKAGE_DIR;
 use leasehold_config::parser::Source;
 use leasehold_proto_grpc::identity::check_name;
 
@@ -92,6 +93,30 @@ impl Contexts {
             )),
             _ => io_error("write", &file)(error),
         })
+    }
+
+    /// The directory for the profiles that `leasehold join` obtains from the cluster with this CA.
+    pub fn profile_dir(&self, [a, b, c, d, ..]: &[u8; 32]) -> PathBuf {
+        self.0.join(format!("profiles/{a:02x}{b:02x}{c:02x}{d:02x}"))
+    }
+
+    /// Returns the context that links to `profile`, adding it if necessary. A new one is selected unless that would
+    /// redirect the user's commands from another profile.
+    pub fn adopt(&self, cluster: &str, profile: &Path) -> Result<String, Failure> {
+        let names = self.names();
+        if let Some(name) = names.iter().find(|name| self.profile(name).is_ok_and(|file| file == profile)) {
+            return Ok(name.clone());
+        }
+        let numbered = (2..=names.len() + 1).map(|number| format!("{cluster}-{number}"));
+        let name = std::iter::once(cluster.to_owned())
+            .chain(numbered)
+            .find(|name| !names.contains(name))
+            .unwrap_or_default();
+        self.add(&name, |file| std::os::unix::fs::symlink(profile, file))?;
+        if self.current()?.is_none() && !Path::new(PACKAGE_DIR).join("admin/key.pem").exists() {
+            self.set_current(Some(&name))?;
+        }
+        Ok(name)
     }
 
     /// Removes a context, keeping any profile that it links to.

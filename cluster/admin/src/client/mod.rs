@@ -6,6 +6,7 @@ mod contexts;
 mod election;
 mod first_start;
 mod pages;
+mod renewal;
 mod retry;
 mod watcher;
 
@@ -15,5 +16,6 @@ pub(crate) use contexts::CONTEXT_ENV;
 pub use contexts::Contexts;
 pub use first_start::FirstStart;
 pub use pages::Pages;
+pub use renewal::{keep_profile_renewed, keep_renewed};
 pub(crate) use retry::{Poller, retry_during_election};
 pub use watcher::{Chunk, Watcher};

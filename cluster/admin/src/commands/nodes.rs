@@ -164,7 +164,7 @@ pub(super) async fn run(
         NodeAction::Lead { name } => (name, "leads".to_owned(), transfer_leadership(access, name).await?),
     };
     let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
-    if !matches!(action, NodeAction::Lead { .. }) {
+    if !matches!(action, NodeAction::Lead { .. }) && !configured.is_renewing() {
         warnings.extend(unlisted_warning(configured.addresses(), &nodes));
     }
     for warning in &warnings {
@@ -257,12 +257,12 @@ fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
     )
 }
 
-/// Warns if the profile omits some members, in which case the frontends' node files probably do too.
+/// Warns if the profile omits some members. Profiles with offline certificates do not learn them.
 fn unlisted_warning(configured: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
     let all: Vec<&String> = nodes.iter().map(|node| &node.address).collect();
-    all.iter().any(|address| !configured.contains(address)).then(|| {
-        format!("update the list of store nodes in frontend node files and admin profiles: store = {all:?}")
-    })
+    all.iter()
+        .any(|address| !configured.contains(address))
+        .then(|| format!("update the list of store nodes in admin profiles: store = {all:?}"))
 }
 
 pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {

@@ -135,11 +135,11 @@ impl Survey {
 
     /// Inspects the nodes in the profile, and all nodes that those know.
     async fn inspect(access: &StoreAccess) -> Result<Self, Failure> {
-        let mut survey = Self::default();
+        let (mut survey, known) = (Self::default(), access.known_addresses());
         let (mut tried, mut errors) = (BTreeSet::new(), BTreeMap::new());
         loop {
             let missing = survey.missing_peers().map(|(_, address)| address);
-            let next = access.addresses().iter().chain(missing).find(|address| !tried.contains(*address));
+            let next = known.iter().chain(missing).find(|address| !tried.contains(*address));
             let Some(address) = next.cloned() else { break };
             match Node::inspect(access, &address).await {
                 Ok(node) if survey.node(&node.info.name).is_some() => {}

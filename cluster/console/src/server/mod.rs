@@ -54,7 +54,9 @@ pub fn run(command: &ConsoleCommand) -> Result<(), Failure> {
 async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Failure> {
     // This client does not retry during an election, so that the page can show it.
     let poll_access =
-        StoreAccess::new(console.access.addresses().to_vec(), console.access.security().clone()).sticky();
+        StoreAccess::new(console.access.addresses().to_vec(), console.access.security().clone())
+            .with_learned_members()
+            .sticky();
     // Fail early on a wrong address or certificate, like any other command.
     poller::poll(&console.overview, &poll_access).await?;
     let listen_error = |error| {

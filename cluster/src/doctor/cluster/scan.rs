@@ -46,10 +46,10 @@ impl ClusterScan {
     pub(super) async fn gather(access: &StoreAccess) -> Self {
         let pools = Err("no leader is reachable".to_owned());
         let mut scan = Self { responses: Vec::new(), unreachable: Vec::new(), frontends: Vec::new(), pools };
-        scan.query_all(access, access.addresses().iter().cloned().collect()).await;
+        scan.query_all(access, access.known_addresses().into_iter().collect()).await;
         let members = scan.best().map(|best| best.nodes.as_slice()).unwrap_or_default();
         let remaining = members.iter().filter(|member| {
-            scan.response_from(&member.name).is_none() && !access.addresses().contains(&member.address)
+            scan.response_from(&member.name).is_none() && !access.known_addresses().contains(&member.address)
         });
         let remaining = remaining.map(|member| member.address.clone()).collect();
         scan.query_all(access, remaining).await;

@@ -36,5 +36,5 @@ pub use pem::{explain_pem, pem_text};
 pub use rustls::pki_types::CertificateDer;
 pub use security::{Security, SecurityConfig};
 pub use stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
-pub use verify::{CertificateInfo, ExpectedServer, certificate_info, root_subject};
+pub use verify::{CertificateInfo, ExpectedServer, certificate_info, key_hash, root_subject};
 pub use watch::MutualTls;

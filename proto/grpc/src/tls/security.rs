@@ -54,6 +54,15 @@ impl Security {
         }
     }
 
+    /// The certificate files; `None` in plain text.
+    #[must_use]
+    pub fn files(&self) -> Option<&TlsFiles> {
+        match self {
+            Self::Mutual(tls) => Some(tls.files()),
+            Self::InsecureLoopback => None,
+        }
+    }
+
     /// A warning to log at startup if this configuration is insecure.
     #[must_use]
     pub fn insecurity_warning(&self) -> Option<&'static str> {

@@ -96,7 +96,8 @@ pub fn root_subject(chain: &[CertificateDer<'_>]) -> Option<String> {
     Some(parsed(chain.last()?)?.issuer().to_string())
 }
 
-pub(super) fn key_hash(certificate: &[u8]) -> Option<[u8; 32]> {
+#[must_use]
+pub fn key_hash(certificate: &[u8]) -> Option<[u8; 32]> {
     Some(sha256(parsed(certificate)?.public_key().raw))
 }
 

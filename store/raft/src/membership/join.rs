@@ -1,8 +1,8 @@
 //! The leader's side of automatic joins. `formation` is the joining node's side.
 //!
-//! The node's name must either belong to a member, or be listed and never have been removed. No running node may have
-//! the same name. The node starts as a learner and, once caught up, replaces its earlier incarnations. Each repeated
-//! request advances the join by one step.
+//! The node's name must belong to a member, be invited by the state machine, or be listed and never have been removed.
+//! No running node may have the same name. The node starts as a learner and, once caught up, replaces its earlier
+//! incarnations. Each repeated request advances the join by one step.
 //!
 //! After a join, a name has at most one voting incarnation. Steps are safe to retry after a failure or a leader
 //! change.
@@ -44,7 +44,7 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
     // The members may have changed before the lock was taken.
     let status = metrics::current(&inner.raft);
     let was_removed = inner.channels.roster().removed().contains(&node.name);
-    let is_invited = inner.config.is_listed(&node.name) && !was_removed;
+    let is_invited = inner.config.is_listed(&node.name) && !was_removed || inner.invites(&node.name);
     if !is_invited && status.members.iter().all(|member| member.node.name != node.name) {
         return reject_non_member(inner, node, was_removed, has_data).await;
     }

@@ -59,8 +59,16 @@ impl Admin for AdminService {
 
     async fn list_frontends(&self, request: Request<ListFrontendsRequest>) -> RpcResult<ListFrontendsAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
-        let frontends = view::frontends(&lock(&self.replica));
-        Ok(Response::new(ListFrontendsAnswer { frontends }))
+        let replica = lock(&self.replica);
+        let names = replica
+            .machine
+            .holders()
+            .iter()
+            .filter(|holder| holder.role == "frontend")
+            .map(|holder| &holder.name);
+        let joined =
+            names.filter(|name| replica.machine.joined("frontend", name).is_some()).cloned().collect();
+        Ok(Response::new(ListFrontendsAnswer { frontends: view::frontends(&replica), joined }))
     }
 
     async fn list_ranges(&self, request: Request<ListRangesRequest>) -> RpcResult<ListRangesAnswer> {

@@ -4,9 +4,9 @@
 
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::Host;
-use leasehold_proto::network::{Network, complete};
+use leasehold_proto::network::{Network, add_frontend, complete};
 use leasehold_proto::v1;
-use leasehold_proto_grpc::identity::Caller;
+use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{Command, Machine, NetworkRefusal, Outcome, SOURCE_BYTES_MAX};
 use prost::Message;
 use std::sync::Arc;
@@ -117,6 +117,22 @@ impl AdminService {
             }
         }
         Ok(response)
+    }
+
+    /// Adds a frontend that has joined to the active configuration, if that has a place for it.
+    pub(crate) async fn enlist_frontend(&self, frontend: &Identity) -> Result<(), Status> {
+        let Some(active) = lock(&self.replica).machine.written_network() else { return Ok(()) };
+        let mut network = active.clone();
+        if !add_frontend(&mut network, frontend.name()) || network == active {
+            return Ok(());
+        }
+        let request = v1::ApplyNetworkRequest {
+            network: Some(network),
+            expected_version: active.version,
+            note: format!("frontend {} joined", frontend.name()),
+            ..Default::default()
+        };
+        self.apply(request, &Caller::Authenticated(Arc::new(frontend.clone()))).await.map(drop)
     }
 
     async fn add_version(

@@ -65,6 +65,13 @@ impl CredentialsService {
         holder.name = name.to_owned();
         if role == Role::Store {
             holder.address = members::node(name, &request.address)?.address;
+            if let Some(other) = self.members().iter().find(|m| m.address == holder.address && m.name != name)
+            {
+                return Err(invalid(format!(
+                    "{0} is the address of {1}; to replace that node, use a token created with `--name {1}`",
+                    other.address, other.name
+                )));
+            }
         }
         let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
             // A truncated name would detach the viewer from its node's revocation.
@@ -83,6 +90,13 @@ impl CredentialsService {
         let stored = stored.filter(|stored| stored.key_hash == holder.key_hash);
         let origin =
             Origin::of_key(&key, stored.ok_or_else(|| refused(CredentialRefusal::Used))?.since_unix_secs);
+        if role == Role::Frontend {
+            // The token is used up, so the caller must keep its key and retry.
+            self.admin
+                .enlist_frontend(&identity)
+                .await
+                .map_err(|status| Status::unavailable(status.message()))?;
+        }
         let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
             signer
                 .sign(identity, key, &origin, unix_secs(), lifetime_secs)

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::{CertificateDer, Material, RevokedBefore, certificate_info, root_subject};
 use tonic::Status;
 
@@ -18,8 +19,10 @@ const INTERVAL: Duration = Duration::from_millis(500);
 impl CredentialsService {
     pub(crate) async fn maintain(self) {
         let mut last_error = None;
-        while self.tls().is_ok() {
+        while let Ok(tls) = self.tls() {
             self.enforce_revocations();
+            let (cert, current) = (tls.files().cert.clone(), self.members());
+            tokio::task::spawn_blocking(move || members::save(&cert, &current)).await.ok();
             let error = self.renew_own().await.err().map(|status| status.message().to_owned());
             if let Some(error) = error.as_deref().filter(|_| error != last_error) {
                 // Log reference: A store node cannot renew its own certificate, and keeps trying. Fix the problem

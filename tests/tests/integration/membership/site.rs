@@ -24,7 +24,7 @@ pub(super) struct Site {
     dir: tempfile::TempDir,
 }
 
-fn free_address() -> String {
+pub(super) fn free_address() -> String {
     leasehold_load::local::free_address().unwrap().to_string()
 }
 
@@ -46,12 +46,14 @@ impl Site {
             servers: (0..2).map(|_| leasehold_load::local::free_address().unwrap()).collect(),
             dir: tempfile::tempdir().unwrap(),
         };
-        site.run(&["init", "--dir", ".", "--prefix", "2001:db8:1::/64"]);
+        site.try_run("init --dir . --prefix 2001:db8:1::/64").unwrap();
         let listen = format!(
             "[frontend]\nlock_file = \"fe-a.lock\"\nlisten_address = \"::1\"\nlisten_port = {}\n",
             site.servers[0].port()
         );
-        for (from, to) in [("store", "store-1"), ("frontend", "fe-a"), ("admin", "admin")] {
+        for (from, to) in
+            [("store", "store-1"), ("frontend", "fe-a"), ("admin", "admin"), ("viewer", "viewer")]
+        {
             let text = fs::read_to_string(site.path(&format!("{from}.toml"))).unwrap();
             let text = text.replace("[::1]:7547", &site.address("store-1")).replace("[frontend]\n", &listen);
             let text = text.replace("[::1]:9547", &free_address()).replace("[::1]:9548", &free_address());
@@ -87,9 +89,12 @@ impl Site {
         self.addresses[name].clone()
     }
 
-    fn run(&self, args: &[&str]) {
-        let output = Command::new(binary()).args(args).current_dir(self.dir.path()).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+    /// Runs a command in the site's directory. Returns its stdout, or its stderr if it fails.
+    pub(super) fn try_run(&self, line: &str) -> Result<String, String> {
+        let output =
+            Command::new(binary()).args(line.split(' ')).current_dir(self.dir.path()).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -100,7 +105,7 @@ impl Site {
     fn tls(&self, role: &str, name: &str) -> String {
         let stem = format!("authority/{role}-{name}");
         if !self.path(&format!("{stem}.pem")).exists() {
-            self.run(&["certs", "issue", "--dir", "authority", "--role", role, "--name", name]);
+            self.try_run(&format!("certs issue --dir authority --role {role} --name {name}")).unwrap();
         }
         format!("[tls]\nca = \"authority/ca.pem\"\ncert = \"{stem}.pem\"\nkey = \"{stem}.key\"\n")
     }
@@ -149,8 +154,10 @@ impl Site {
     pub(super) fn start(&mut self, name: &str, options: &[&str]) {
         let log = File::create(self.path(&format!("{name}.log"))).unwrap();
         let mut command = Command::new(binary());
-        command.args([if name.starts_with("fe-") { "frontend" } else { "store" }, "-c"]);
-        command.arg(self.path(&format!("{name}.toml"))).args(options);
+        let role = if name.starts_with("fe-") { "frontend" } else { "store" };
+        let joined = self.path(&format!("{name}/{role}.toml"));
+        let file = if joined.exists() { joined } else { self.path(&format!("{name}.toml")) };
+        command.args([role, "-c"]).arg(file).args(options);
         let child =
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         self.running.insert(name.to_owned(), KillOnDrop(child));

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
+use leasehold_proto::network::add_frontend;
 use leasehold_proto::v1;
 
 use crate::client::{Poller, StoreAccess, retry_during_election};
@@ -117,18 +118,7 @@ fn with_frontend(
         }
         name.clone_into(&mut found.secondary);
     }
-    let is_in_auto = network.auto.iter().any(|auto| auto.frontends.iter().any(|other| other == name));
-    if is_in_auto || network.relationships.iter().any(is_partner) {
-        return Ok(network);
-    }
-    if let Some(auto) = &mut network.auto {
-        auto.frontends.push(name.to_owned());
-        return Ok(network);
-    }
-    for unpaired in network.relationships.iter_mut().filter(|r| r.secondary.is_empty()) {
-        name.clone_into(&mut unpaired.secondary);
-    }
-    if network.relationships.iter().any(is_partner) {
+    if add_frontend(&mut network, name) {
         return Ok(network);
     }
     Err(format!(

@@ -4,6 +4,7 @@
 //! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.
 
 mod apply;
+mod joined;
 mod only;
 mod plan;
 mod source;
@@ -147,7 +148,14 @@ pub(super) async fn run(
         NetworkAction::Diff { from, to, exit_code, details } => {
             // Files first, as above.
             let (old, new) = (DiffSource::read(from)?, DiffSource::read(to)?);
-            let (old, new) = (old.network(access, stale).await?, new.network(access, stale).await?);
+            let are_files = [&old, &new].map(|side| matches!(side, DiffSource::File(_)));
+            let (mut old, mut new) = (old.network(access, stale).await?, new.network(access, stale).await?);
+            let notes = match are_files {
+                [true, false] => joined::keep(access, &mut old, Some(&new), stale).await?,
+                [false, true] => joined::keep(access, &mut new, Some(&old), stale).await?,
+                _ => Vec::new(),
+            };
+            notes.iter().for_each(output::eprint);
             let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
             let diff = compare(&require_valid(before)?, &require_valid(after)?);
             let lines: Vec<String> = diff.iter().map(|difference| difference.text.clone()).collect();

@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::versions::{as_file, fetch_version, require_valid};
 use super::view::AppliedView;
-use super::{only, unserved};
+use super::{joined, only, unserved};
 use crate::client::{AdminError, StoreAccess};
 use crate::commands::hosts::waits;
 
@@ -61,15 +61,17 @@ impl Plan {
                 "warning: the text exceeds {limit} MiB, so it is not stored for `network show --source`"
             ));
         }
+        let active = active_network(access).await?;
+        let mut whole = file.config.to_wire();
+        warnings.extend(joined::keep(access, &mut whole, active.as_ref(), false).await?);
         let mut request = v1::ApplyNetworkRequest {
-            network: Some(file.config.to_wire()),
+            network: Some(whole.clone()),
             expected_version,
             dry_run: true,
             note,
             source: source.files,
             refuse_lease_loss: false,
         };
-        let active = active_network(access).await?;
         let mut left_out = Vec::new();
         if let Some(name) = only {
             let refused =
@@ -77,12 +79,9 @@ impl Plan {
             let old = active.as_ref().ok_or_else(|| {
                 refused("there is no network configuration yet; apply the whole file".into())
             })?;
-            let part = only::merge(name, &as_file(old)?.config.to_wire(), &file.config.to_wire())
-                .map_err(refused)?;
+            let part = only::merge(name, &as_file(old)?.config.to_wire(), &whole).map_err(refused)?;
             // If the merged configuration is invalid, the store reports the error.
-            if let (Ok(part), Ok(whole)) =
-                (resolve_against(old, part.clone()), resolve_against(old, file.config.to_wire()))
-            {
+            if let (Ok(part), Ok(whole)) = (resolve_against(old, part.clone()), resolve_against(old, whole)) {
                 left_out = differences(&part, &whole);
             }
             request.network = Some(part);

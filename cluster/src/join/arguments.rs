@@ -1,0 +1,85 @@
+//! The command line of `leasehold join`.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use leasehold_common::exit::Failure;
+use leasehold_config::security::name;
+use leasehold_frontend::io::InterfaceName;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::token::Token;
+
+use crate::setup::address::parse_address;
+
+const TOKEN_LEN_MAX: u64 = 16 << 10;
+
+/// Arguments of `leasehold join`.
+#[derive(Args, Debug)]
+#[command(after_help = "The key is generated on this machine. If the command is interrupted, run it again.")]
+pub(crate) struct JoinCommand {
+    /// Token from `leasehold token create`, a file that contains it, or `-` for standard input.
+    token: String,
+    /// Start the service with systemd, and wait until it is part of the cluster.
+    #[arg(long, conflicts_with = "dir")]
+    pub(super) start: bool,
+    /// Name of the node or user [default: the token's name, or the next unused one].
+    #[arg(long, value_parser = |text: &str| name("name")(text))]
+    pub(super) name: Option<String>,
+    /// Fail unless the token is for this role.
+    #[arg(long)]
+    role: Option<Role>,
+    /// Address at which others reach this store node [default: this machine's address towards the store].
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = parse_address)]
+    pub(super) address: Option<String>,
+    /// Frontend interface on a client link; may be repeated.
+    ///
+    /// Without this option and --relay-interface, the frontend serves each interface that has an address on a
+    /// configured link. If there is none, it accepts relayed messages on all interfaces.
+    #[arg(long, value_name = "NAME")]
+    pub(super) interface: Vec<InterfaceName>,
+    /// Frontend interface that receives relayed messages.
+    #[arg(long, value_name = "NAME")]
+    pub(super) relay_interface: Option<InterfaceName>,
+    /// Listen address for metrics [default: ::1, or none with --dir].
+    #[arg(long, value_name = "ADDRESS")]
+    pub(super) metrics: Option<IpAddr>,
+    /// Output directory [default: /etc/leasehold for a node, a new context for a user].
+    #[arg(long)]
+    pub(super) dir: Option<PathBuf>,
+}
+
+impl JoinCommand {
+    /// Reads the token and checks that the options suit its role. Errors never quote it.
+    pub(super) fn token(&self) -> Result<Token, Failure> {
+        let text = match (self.token.as_str(), File::open(&self.token)) {
+            ("-", _) => first_line(io::stdin()),
+            (text, Err(_)) if !text.contains(['/', '.']) => Ok(text.to_owned()),
+            (_, file) => file.and_then(first_line),
+        };
+        let text = text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
+        let token: Token = text.trim_start_matches('\u{feff}').parse().map_err(Failure::usage)?;
+        let role = token.role;
+        let unsuitable = [
+            ("--role", self.role.is_some_and(|wanted| wanted != role)),
+            ("--address", self.address.is_some() && role != Role::Store),
+            ("--interface", !self.interface.is_empty() && role != Role::Frontend),
+            ("--relay-interface", self.relay_interface.is_some() && role != Role::Frontend),
+            ("--metrics", self.metrics.is_some() && !role.is_node()),
+            ("--start", self.start && !role.is_node()),
+        ];
+        match unsuitable.iter().find(|(_, is_unsuitable)| *is_unsuitable) {
+            Some((option, _)) => Err(Failure::usage(format!(
+                "the token is for the {role} role, which conflicts with {option}; omit it or use another token"
+            ))),
+            None => Ok(token),
+        }
+    }
+}
+
+fn first_line(input: impl Read) -> io::Result<String> {
+    let mut line = String::new();
+    BufReader::new(input.take(TOKEN_LEN_MAX)).read_line(&mut line).map(|_| line)
+}

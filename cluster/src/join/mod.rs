@@ -1,0 +1,212 @@
+//! `leasehold join`: exchanges a token for a certificate, and writes the node file or profile.
+//!
+//! The store does the rest: it adds a frontend to the network, and admits a store node once that is running.
+
+mod arguments;
+mod destination;
+mod machine;
+
+use std::net::Ipv6Addr;
+use std::path::Path;
+
+use leasehold_admin::client::Contexts;
+use leasehold_admin::commands::network::active_network;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::{output, progress, runtime};
+use leasehold_config::PACKAGE_DIR;
+use leasehold_frontend::io::InterfaceName;
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::tls;
+
+use crate::config::StoreFile;
+use crate::setup::node_files::NodeFiles;
+use crate::setup::services::{self, open_profile, shell_quote, wait_for};
+pub(crate) use arguments::JoinCommand;
+use destination::Destination;
+
+pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
+    let token = command.token()?;
+    let role = token.role;
+    if command.start {
+        services::require_systemd()?;
+    }
+    let dir = match &command.dir {
+        Some(dir) => dir.clone(),
+        None if role.is_node() => PACKAGE_DIR.into(),
+        None => Contexts::for_user()?.profile_dir(&token.ca_hash),
+    };
+    let to = Destination::open(dir, &token)?;
+    let file = to.file(role);
+    let is_new = !file.exists();
+    let done = if to.is_complete() {
+        "Nothing was changed.".to_owned()
+    } else {
+        to.check_replaceable()?;
+        join(command, &to)?;
+        match is_new {
+            true => format!("Wrote {}.", file.display()),
+            false => "The key and certificate were replaced; no restart is needed.".to_owned(),
+        }
+    };
+    to.remove_staging();
+    let identity = to.material(role).map_err(Failure::other)?.identity().clone();
+    output::print(format!(
+        "Joined cluster `{}` as {role} `{}`. {done}",
+        identity.cluster(),
+        identity.name()
+    ))?;
+    if command.start {
+        start(&to, &identity)
+    } else if is_new || !role.is_node() {
+        output::print(format!("\nNext:\n  {}", next_step(command, &to, &identity)?))
+    } else {
+        Ok(())
+    }
+}
+
+/// Uses the token and writes the files.
+fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
+    let (role, file) = (to.token.role, to.file(to.token.role));
+    let address = match role {
+        Role::Store if file.exists() => {
+            StoreFile::load(&file).map_err(|e| Failure::new(ExitKind::Configuration, e))?.process.advertise
+        }
+        Role::Store => machine::store_address(command.address.clone(), &to.token.store)?,
+        _ => String::new(),
+    };
+    let joined = redeem(command, to, &address)?;
+    let v1::ClusterFiles { members: mut stores, crl, .. } = joined.cluster_files.clone().unwrap_or_default();
+    if role == Role::Store {
+        stores.retain(|node| node.name != joined.name);
+        stores.push(v1::StoreMember { name: joined.name.clone(), address: address.clone() });
+    }
+    let is_packaged = to.dir == Path::new(PACKAGE_DIR);
+    // Nodes in other directories often share a machine, where their metrics ports would clash.
+    let metrics = command.metrics.or(is_packaged.then_some(Ipv6Addr::LOCALHOST.into()));
+    let texts = NodeFiles {
+        cluster: &joined.cluster,
+        stores: &stores,
+        metrics,
+        is_packaged,
+        has_crl: !crl.is_empty(),
+    };
+    if !joined.viewer_certificate.is_empty() {
+        to.install(Role::Viewer, &joined, &texts.profile(Role::Viewer))?;
+    }
+    let text = match role {
+        _ if file.exists() => String::new(),
+        Role::Store => texts.store(&joined.name, &address),
+        Role::Frontend => frontend_file(command, to, &texts, &joined.name)?,
+        _ => texts.profile(role),
+    };
+    to.install(role, &joined, &text)
+}
+
+fn redeem(command: &JoinCommand, to: &Destination<'_>, address: &str) -> Result<v1::Joined, Failure> {
+    let request = v1::JoinRequest {
+        role: to.token.role.to_string(),
+        name: command.name.clone().unwrap_or_default(),
+        csr: to.signing_request(to.token.role)?,
+        viewer_csr: if to.needs_viewer() { to.signing_request(Role::Viewer)? } else { Vec::new() },
+        address: address.to_owned(),
+        ..Default::default()
+    };
+    let exchange = progress::with_spinner("waiting for the store", tls::join(to.token, request));
+    runtime()?.block_on(exchange).map_err(|status| {
+        if status.code() == tonic::Code::Unavailable {
+            return Failure::new(ExitKind::Unreachable, status.message());
+        }
+        to.discard_unused_keys();
+        Failure::new(ExitKind::Refused, status.message())
+    })
+}
+
+/// Chooses the interfaces from the active network, and reports what the frontend will serve.
+fn frontend_file(
+    command: &JoinCommand,
+    to: &Destination<'_>,
+    texts: &NodeFiles<'_>,
+    name: &str,
+) -> Result<String, Failure> {
+    let profile = to.file(Role::Viewer);
+    let access = open_profile(&profile)?.wait_for_start();
+    let network = runtime()?.block_on(active_network(&access)).map_err(|error| {
+        let remedy = "If that profile is obsolete, delete it and its directory. Then run this command again.";
+        Failure::new(ExitKind::Unreachable, format!("{}: {error}\n{remedy}", profile.display()))
+    })?;
+    let network = network.and_then(|network| Network::from_wire(&network).ok());
+    let attached = machine::attached_interfaces(command, network.as_ref().map_or(&[][..], |n| &n.links[..]));
+    let relayed = command.relay_interface.as_ref().map(InterfaceName::as_str);
+    let mut served: Vec<String> =
+        attached.iter().map(|(interface, _)| format!("clients on {interface}")).collect();
+    served.push(match relayed {
+        Some(interface) => format!("relays on {interface}"),
+        None if attached.is_empty() => "only relays".to_owned(),
+        None => "but no relays".to_owned(),
+    });
+    output::eprint(format_args!(
+        "{name} will serve {}. To change this, edit [[interface]] in its node file.",
+        served.join(", ")
+    ));
+    if network.is_some_and(|network| network.listed_frontends().iter().all(|other| other.as_str() != name)) {
+        output::eprint(format_args!(
+            "warning: every relationship already has two frontends, so {name} is idle until you add it to the \
+             network file"
+        ));
+    }
+    Ok(texts.frontend(name, &attached, relayed))
+}
+
+fn next_step(command: &JoinCommand, to: &Destination<'_>, identity: &Identity) -> Result<String, Failure> {
+    let (role, file) = (identity.role(), to.file(identity.role()));
+    let quoted = shell_quote(&file.display().to_string());
+    Ok(if role.is_node() && to.dir == Path::new(PACKAGE_DIR) {
+        format!("systemctl enable --now leasehold-{role}")
+    } else if role.is_node() {
+        format!("leasehold {role} -c {quoted} &")
+    } else if command.dir.is_some() {
+        format!("leasehold -c {quoted} status")
+    } else {
+        match Contexts::for_user()?.adopt(identity.cluster(), &file)? {
+            name if Contexts::selected()?.as_ref() == Some(&name) => "leasehold status".to_owned(),
+            name => format!("leasehold --context {name} status"),
+        }
+    })
+}
+
+fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
+    let (unit, name) = (format!("leasehold-{}", identity.role()), identity.name());
+    let failed = |what: &str| {
+        Failure::other(format!("{name} {what}; check `journalctl -u {unit}` and `leasehold doctor`"))
+    };
+    if !services::enable(&[unit.as_str()]) {
+        return Err(failed("failed to start"));
+    }
+    let access = open_profile(&to.file(Role::Viewer))?;
+    if identity.role() == Role::Frontend {
+        let is_up = wait_for(async || {
+            let request = v1::ListFrontendsRequest { stale: false };
+            let all = access.call(async |mut store| store.list_frontends(request).await).await.ok()?;
+            all.frontends.into_iter().find(|found| found.name == name && found.current && found.live)
+        });
+        is_up.ok_or_else(|| failed("is running, but has not connected to the store yet"))?;
+        return output::print(format!("{name} is up."));
+    }
+    let voters = wait_for(async || {
+        let request = v1::ListStoreNodesRequest { stale: false };
+        let all = access.call(async |mut store| store.list_store_nodes(request).await).await.ok()?;
+        let voters: Vec<_> = all.nodes.into_iter().filter(|node| node.role != "learner").collect();
+        voters.iter().any(|node| node.name == name && node.reachable).then_some(voters.len())
+    });
+    let voters = voters.ok_or_else(|| {
+        failed("is not a voter yet: it is still catching up, or the leader cannot reach it")
+    })?;
+    let advice = if voters.is_multiple_of(2) {
+        " Add another, because an even number adds no fault tolerance."
+    } else {
+        ""
+    };
+    output::print(format!("{name} is one of {voters} voting store nodes.{advice}"))
+}

@@ -1,0 +1,44 @@
+//! The addresses of new store nodes.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use leasehold_config::address::peer_address;
+
+pub(crate) const STORE_PORT: u16 = 7547;
+
+/// Parses `HOST[:PORT]` into `HOST:PORT`.
+pub(crate) fn parse_address(text: &str) -> Result<String, String> {
+    let text = text.trim().to_lowercase();
+    let address = match text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(ip) => SocketAddr::new(ip, STORE_PORT).to_string(),
+        Err(_) if text.contains(':') => text,
+        Err(_) => format!("{text}:{STORE_PORT}"),
+    };
+    if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
+        return Err(
+            "specify the address that other machines use to reach this one, not a wildcard".to_owned()
+        );
+    }
+    peer_address(&address)
+}
+
+/// Where a node with this address listens: on all addresses, unless it is on loopback.
+pub(crate) fn listen_address(address: &str) -> SocketAddr {
+    let port = address.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(STORE_PORT);
+    let loopback = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_loopback());
+    loopback.unwrap_or((Ipv6Addr::UNSPECIFIED, port).into())
+}
+
+/// Returns the name, address and prefix length for each routable IPv6 address of this machine.
+pub(crate) fn local_addresses() -> Vec<(String, Ipv6Addr, u32)> {
+    let routed = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
+        let (address, mask) =
+            (interface.address?.as_sockaddr_in6()?.ip(), interface.netmask?.as_sockaddr_in6()?.ip());
+        (!address.is_loopback() && !address.is_unicast_link_local()).then_some((
+            interface.interface_name,
+            address,
+            mask.to_bits().count_ones(),
+        ))
+    });
+    routed.collect()
+}
