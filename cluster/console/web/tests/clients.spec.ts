@@ -1,5 +1,6 @@
 import { expect } from "@playwright/test";
 import { expectUsable, runAction, search, test } from "./fixtures";
+import { NETWORK } from "./site";
 import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
 const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
