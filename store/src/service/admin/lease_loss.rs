@@ -7,6 +7,7 @@ use leasehold_proto::host::{Host, HostKey};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_store_core::machine::Machine;
 use leasehold_store_formats::relay_path;
+use leasehold_store_formats::search::Identifiers;
 
 /// The active leases that end if `new` replaces `old`: the responsible host and a description of each.
 pub(super) fn displaced<'a>(
@@ -40,16 +41,14 @@ pub(super) fn displaced<'a>(
 fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
     let path = lease.extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?)).unwrap_or_default();
     let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] = key.fields();
-    let client = lease.binding.duid.as_bytes();
+    let client = Identifiers::of_lease(lease);
     let identifiers: [(&[u8], &[u8]); 4] = [
-        (duid, client),
+        (duid, lease.binding.duid.as_bytes()),
         (interface_id, &path.interface_id),
         (remote_id, &path.remote_id),
         (subscriber_id, &path.subscriber_id),
     ];
-    let has_mac =
-        |mac: &[u8]| if path.link_layer.is_empty() { client.ends_with(mac) } else { path.link_layer == mac };
     identifiers.iter().all(|(wanted, found)| wanted.is_empty() || wanted == found)
         && key.iaid().is_none_or(|iaid| iaid == lease.binding.iaid.0)
-        && (link_layer.is_empty() || key.link_layers().filter_map(|typed| typed.get(2..)).any(has_mac))
+        && (link_layer.is_empty() || key.link_layers().any(|typed| typed.get(2..) == client.mac()))
 }
