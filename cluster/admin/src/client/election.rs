@@ -88,7 +88,7 @@ mod tests {
             Status::unavailable("this store node stops (it was asked to): ask another one"),
             Status::permission_denied("role viewer may not do this"),
             Status::deadline_exceeded("no answer within 10 s"),
-            Status::from_error(Box::new(std::io::Error::from(std::io::ErrorKind::ConnectionReset))),
+            Status::from_error(Box::new(io::Error::from(io::ErrorKind::ConnectionReset))),
         ] {
             assert!(!retries(&[&blocker, &election]), "{blocker}");
         }

@@ -173,7 +173,12 @@ pub(super) async fn run(
     let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
     global.render(&view, |view| {
         let already = if view.changed { "" } else { " (no change needed)" };
-        format!("{} {}{already}\n{}", view.node, done_label(&view.done), format_table(&view.nodes))
+        format!(
+            "{} {}{already}\n{}",
+            view.node,
+            done_label(&view.done),
+            format_table(&view.nodes, global.wide)
+        )
     })
 }
 

@@ -117,7 +117,7 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
         status.warnings.extend(own.iter().map(|warning| format!("this profile: {}", warning.text)));
         status
     };
-    global.render(&status, format_table)
+    global.render(&status, |status| format_table(status, global.wide))
 }
 
 pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {

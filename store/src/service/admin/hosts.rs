@@ -88,6 +88,17 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
     }
 }
 
+/// The reason for rejecting each host that would take a lease from a client, by position in the request.
+fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
+    let checked = machine.network().map(|network| network.check_hosts(&request.hosts)).unwrap_or_default();
+    let refusal = |new: &Host| {
+        let old = machine.host_named(&new.name).filter(|_| request.replace).map(Arc::as_ref);
+        let (_, loss) = lease_loss::displaced(machine, old.into_iter(), std::iter::once(new)).next()?;
+        Some(format!("{loss}; use --allow-lease-loss if this is intended"))
+    };
+    checked.iter().enumerate().filter_map(|(at, host)| Some((at, refusal(host.as_ref().ok()?)?))).collect()
+}
+
 impl AdminService {
     pub(super) async fn handle_put_hosts(
         &self,
