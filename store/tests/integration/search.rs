@@ -99,7 +99,8 @@ async fn search_follows_every_kind_of_record() {
         duid: [[0, 9], n.to_be_bytes()].concat(),
         ..Default::default()
     };
-    let mut put = v1::PutHostsRequest { hosts: (0..600).map(host).collect(), replace: true };
+    let mut put =
+        v1::PutHostsRequest { hosts: (0..600).map(host).collect(), replace: true, ..Default::default() };
     let own = relayed(&a, 5, "fixed-port");
     (put.hosts[0].duid, put.hosts[0].fixed) = (own.binding.duid.as_bytes().to_vec(), vec![own.prefix.into()]);
     cluster.admin(async |mut admin| admin.put_hosts(put.clone()).await).await;
