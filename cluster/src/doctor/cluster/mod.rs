@@ -95,7 +95,7 @@ fn coverage(scan: &ClusterScan, cluster: &Snapshot, check: Check) -> Vec<Verdict
         (Check::Frontends, _) => {
             let all = &cluster.status.relationships;
             match all.iter().find(|r| ["RECOVER", "UNKNOWN"].contains(&r.state.as_str())) {
-                Some(r) => unchecked(&format!("{} is {}: {}; try again shortly", r.name, r.state, r.reason)),
+                Some(r) => unchecked(&format!("{} is {}; try again shortly", r.name, r.state)),
                 None => pass(&format!("all relationships are NORMAL ({})", all.len())),
             }
         }
