@@ -100,9 +100,7 @@ function HistoryCard({ history: { problem, holdings, more, begins, gaps = [] } }
         {problem && <Message>{capitalize(problem)}</Message>}
         {begins && `The lease history starts at ${dateTime(begins)}.`}
         {gaps.map(([from, until]) => ` Records may be missing from ${dateTime(from)} to ${dateTime(until)}.`)}
-        {more && (
-          <Message>{" The newest records are omitted; use `leasehold history --from` to list them."}</Message>
-        )}
+        {more && <Message>{" The newest records are omitted; use `leasehold history --from` to list them."}</Message>}
       </p>
     </section>
   );
