@@ -18,7 +18,12 @@ type Error = (usize, String);
 
 /// No TOML document starts with a brace.
 pub(super) fn is_json(text: &str) -> bool {
-    text.trim_start().starts_with('{')
+    let mut lines = text.lines().map(str::trim_start);
+    lines.find(|line| !line.is_empty() && !is_comment(line)).is_some_and(|line| line.starts_with('{'))
+}
+
+fn is_comment(text: &str) -> bool {
+    text.starts_with(['/', '#'])
 }
 
 pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, Error> {
@@ -41,7 +46,11 @@ impl<'s> Document<'s> {
     fn error(&self, part: &str, error: &serde_json::Error) -> Error {
         let line: usize = part.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
         let message = error.to_string();
-        let message = message.split(" at line ").next().unwrap_or_default();
+        let message = if part.get(line + error.column().saturating_sub(1)..).is_some_and(is_comment) {
+            "comments are not allowed"
+        } else {
+            message.split(" at line ").next().unwrap_or_default()
+        };
         (self.span(part).start + line, format!("invalid JSON: {message} (column {})", error.column()))
     }
 

@@ -502,5 +502,5 @@ etc/leasehold.toml:13: auto.shards: must be 2, 4, 8 or 16"
         errors(&text)
     );
     let text = AUTO_NETWORK.split("[auto]").next().unwrap().to_owned();
-    assert!(errors(&text).contains("or [auto], to list the frontends"), "{}", errors(&text));
+    assert!(errors(&text).contains("frontends: missing; add"), "{}", errors(&text));
 }

@@ -15,12 +15,14 @@ fn json_means_the_same_as_toml() {
 
 #[test]
 fn errors_have_lines() {
+    assert_eq!(errors("// a\n{}"), "n.toml:1: invalid JSON: comments are not allowed (column 1)");
     let deep = format!("\"a\": {}{}", "[".repeat(50_000), "]".repeat(50_000));
     for (member, expected) in [
         (r#""rapid_commit": 1"#, "link[1].rapid_commit: must be `true` or `false`"),
         (r#""name": "b""#, "duplicate key \"name\""),
         (r#""prefixes": [null]"#, "`null` is not allowed"),
         (r#""a": "\ud800""#, "invalid JSON"),
+        ("# a", "invalid JSON: comments"),
         ("a = 1", "invalid JSON"),
         (deep.as_str(), "values are nested"),
     ] {
