@@ -130,6 +130,15 @@ async fn search_follows_every_kind_of_record() {
         ("h500", [0, 0, 1, 0]),
     ];
     expect(&cluster, &cases).await;
+    let mac = vec![2, 0, 0, 0, 0, 7];
+    assert_eq!(
+        cluster.leases(v1::ListLeasesRequest { mac: mac.clone(), ..Default::default() }).await.len(),
+        1
+    );
+    let by_mac =
+        v1::FindHoldingsRequest { of: Some(v1::find_holdings_request::Of::Mac(mac)), ..Default::default() };
+    let history = cluster.admin(async |mut admin| admin.find_holdings(by_mac.clone()).await).await;
+    assert_eq!(history.holdings.len(), 2);
     a.disconnect();
     restart(&mut cluster).await;
     expect(&cluster, &cases).await;

@@ -63,15 +63,11 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     assert_eq!(fields, [&duid, "ended", "lan", "addresses", "::1"]);
     assert_eq!(response["missing"], Value::Array(Vec::new()));
     assert_eq!(admin_json(&cluster, &["history", "--duid", &duid])["holdings"], response["holdings"]);
-    let mac = assignment["mac"].as_str().unwrap();
-    assert_eq!(admin_json(&cluster, &["history", "--mac", mac])["holdings"], response["holdings"]);
-    let found = admin_json(&cluster, &["find", &mac.replace(':', "-").to_uppercase()]);
+    let found = admin_json(&cluster, &["find", &duid.to_uppercase()]);
     assert_eq!(found["history"], response["holdings"]);
-    for leases in [&found["leases"], &admin_json(&cluster, &["leases", "--mac", mac])] {
-        let [lease] = &leases.as_array().unwrap()[..] else { panic!("{leases}") };
-        assert_eq!(["duid", "mac", "relay"].map(|field| lease[field].as_str().unwrap()), [&duid, mac, "::1"]);
-        assert!(lease["valid_until"].as_str() > assignment["from"].as_str(), "{lease}");
-    }
+    let lease = &found["leases"][0];
+    assert_eq!(["matched_by", "relay"].map(|field| lease[field].as_str().unwrap()), ["duid", "::1"]);
+    assert!(lease["valid_until"].as_str() > assignment["from"].as_str(), "{lease}");
     assert_eq!(
         admin_json(&cluster, &["history", &address, "--at", assignment["from"].as_str().unwrap()])["holdings"],
         response["holdings"]
