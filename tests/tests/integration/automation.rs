@@ -47,7 +47,7 @@ fn repeated_input_changes_nothing_and_the_source_follows_its_version() {
     assert_eq!(ok("network rollback 1", ""), "Network version 3 is active.\n");
     assert_eq!(ok("network rollback 1", ""), "Network version 3 is unchanged.\n");
     assert_eq!([ok("network show --source", ""), ok("network show 2 --source", "")], [commented, longer]);
-    assert_eq!(ok("events", "").matches("is in force").count(), 3);
+    assert_eq!(ok("events", "").matches(" applied ").count(), 3);
 
     let hosts = "name,mac,interface_id,link,address,options\n\
                  a,52:54:00:00:00:01 52:54:00:00:00:02,,lan,::9,dns_servers = ['2001:db8::1']\n\
@@ -76,7 +76,7 @@ fn taking_leases_is_refused_until_it_is_allowed() {
     run(&cluster, 5, "network rollback 1", "");
 
     let lease = &admin_json(&cluster, &["leases", "--pool", "addresses"])[0];
-    let [address, duid] = ["prefix", "duid"].map(|key| lease[key].as_str().unwrap());
+    let [address, duid] = ["lease", "duid"].map(|key| lease[key].as_str().unwrap());
     let reserved =
         |duid| format!("{NETWORK}[[host]]\nname = 'a'\nduid = '{duid}'\naddresses = ['{address}']");
     run(&cluster, 5, &format!("hosts add a --mac 52:54:00:aa:bb:cc --address {address}"), "");
