@@ -10,8 +10,9 @@ use leasehold_common::runtime;
 use leasehold_config::AdminProfile;
 
 pub(crate) const UNITS: [&str; 2] = ["leasehold-store", "leasehold-frontend"];
-const TIMEOUT: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(100);
+/// Allows a new store node to load a snapshot.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const POLL: Duration = Duration::from_millis(200);
 
 /// Checks that systemd is running and that the package's units are installed.
 pub(crate) fn require_systemd() -> Result<(), Failure> {

@@ -47,9 +47,10 @@ pub fn save_addresses(cert: &Path, mut addresses: Vec<String>) {
 pub fn addresses(configured: &[String], security: &Security) -> Vec<String> {
     let mut all = configured.to_vec();
     let Some(files) = security.files() else { return all };
-    // A profile learns only when it is used, so also consult the store node that `init` or `join` put beside it.
-    let local_store = files.cert.with_file_name("../store/cert.pem");
-    for member in [load(&files.cert), load(&local_store)].concat() {
+    // A profile learns only when it is used, so also consult the nodes that `init` or `join` put beside it.
+    let local =
+        ["store", "frontend"].map(|role| load(&files.cert.with_file_name(format!("../{role}/cert.pem"))));
+    for member in [load(&files.cert), local.concat()].concat() {
         if !all.contains(&member.address) {
             all.push(member.address);
         }

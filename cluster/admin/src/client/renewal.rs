@@ -26,7 +26,7 @@ const ROUTINE_TIMEOUT: Duration = Duration::from_secs(1);
 pub fn keep_profile_renewed(access: &StoreAccess) {
     let warn: fn(&str) = |problem| output::eprint(format_args!("warning: {problem}"));
     if access.is_renewing()
-        && let Err(problem) = refresh(access)
+        && let Err(problem) = refresh(access, ROUTINE_TIMEOUT)
     {
         warn(&problem);
     }
@@ -39,7 +39,7 @@ pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
         let mut reported = None;
         while let Some(material) = access.security().material() {
             std::thread::sleep(pause(&material));
-            let problem = refresh(&access).err();
+            let problem = refresh(&access, CALL_TIMEOUT).err();
             if let Some(new) = problem.as_ref().filter(|_| problem != reported) {
                 report(new);
             }
@@ -62,13 +62,13 @@ fn pause(material: &Material) -> Duration {
 }
 
 /// Polls the store once. Fails only if a renewal is due.
-fn refresh(access: &StoreAccess) -> Result<(), String> {
+fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String> {
     let Some((files, material)) = access.security().files().zip(access.security().material()) else {
         return Ok(());
     };
     let renew_at = material.renew_at_unix_secs();
     let is_due = renew_at.is_some_and(|due| due <= jiff::Timestamp::now().as_second());
-    let timeout = if is_due { CALL_TIMEOUT } else { ROUTINE_TIMEOUT };
+    let timeout = if is_due { CALL_TIMEOUT } else { routine_timeout };
     let mut problems = Vec::new();
     for address in access.known_addresses() {
         match request(access, &address, timeout)

@@ -68,7 +68,10 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
             site.join_stores();
             site.wait_caught_up("store-2");
             site.wait_caught_up("store-3");
-            site.try_run("status -c fe-b/viewer.toml").unwrap();
+            until("the saved members", || {
+                let saved = site.read("fe-b/frontend/cert.members");
+                if saved.lines().count() == 3 { Ok(()) } else { Err(saved) }
+            });
             site.kill("store-1");
         });
     });
