@@ -45,6 +45,7 @@ fn near_misses_get_a_suggestion() {
         ("aply network.toml", "network apply"),
         ("reservation add", "hosts"),
         ("frontends drain fe-a", "frontend drain"),
+        ("lease show ::1", "lease ADDRESS"),
         ("lease list", "leases"),
         ("leases 2001:db8::1", "find 2001:db8::1"),
     ] {

@@ -58,6 +58,13 @@ impl<'a> Words<'a> {
     /// A better message for `error`, if it concerns a word that resembles a command elsewhere in the tree.
     pub(super) fn suggestion(&self, root: &Command, error: &clap::Error) -> Option<String> {
         let word = self.rest.first()?.to_str().filter(|word| !word.starts_with('-'))?;
+        if let ([parent], "show" | "get") = (&self.path[..], word)
+            && parent.get_name() == "lease"
+        {
+            return Some(format!(
+                "error: unknown command `lease {word}`; did you mean `leasehold lease ADDRESS`?"
+            ));
+        }
         [ContextKind::InvalidSubcommand, ContextKind::InvalidArg, ContextKind::InvalidValue]
             .into_iter()
             .find(

@@ -142,7 +142,7 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
     let piped = run(0, "frontends --wide");
     assert!(piped.lines().count() == 3 && piped.lines().all(|line| line.len() > 80), "{piped}");
     let narrow = Terminal::run(&mut leasehold(dir.path(), "frontends --wide"), 60, 24);
-    let screen = narrow.expect("two versions", |text| text.matches(" version: 0.").count() == 2);
+    let screen = narrow.expect("two complete rows", |text| text.matches(" acked index: ").count() == 2);
     let is_laid_out = |line: &str| line.is_empty() || line.starts_with(" f") || line.starts_with("     ");
     assert!(screen.lines().all(is_laid_out), "the terminal broke a line:\n{screen}");
 

@@ -124,7 +124,8 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
     let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
-    let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    let leases = view.leases.iter().filter(|(_, count)| **count > 0);
+    let leases: Vec<String> = leases.map(|(state, count)| format!("{count} {state}")).collect();
     for (label, value) in [
         ("cluster", view.cluster.clone()),
         ("leader", leader),

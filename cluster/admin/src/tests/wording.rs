@@ -22,7 +22,7 @@ async fn unconfirmed_override_explains_risk() {
 fn past_times_and_uncounted_reserves_are_labelled() {
     let mut info = info();
     info.lease.as_mut().unwrap().acked_until_ms = 914_000;
-    assert!(view::format_details(&view::LeaseView::new(&info), false).contains("until 1m 26s ago"));
+    assert!(view::format_details(&view::LeaseView::new(&info), true).contains("until 1m 26s ago"));
     for (granted, is_shown) in [(512u128, true), (0, false)] {
         let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
         let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });

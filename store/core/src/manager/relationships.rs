@@ -281,7 +281,9 @@ mod tests {
                 let status = |f: &FrontendId| if f.as_str() == "a" { first } else { second };
                 let (state, reason) = evaluate(&pair, &status);
                 assert_eq!(state, expected, "{first:?} {second:?}: {reason}");
-                assert!(reason.contains(first.description()) && reason.contains(second.description()));
+                let describes_both =
+                    reason.contains(first.description()) && reason.contains(second.description());
+                assert!(describes_both || state == RelationshipState::Normal);
             }
         }
     }

@@ -29,8 +29,10 @@ fn sections(command: &Command, parent: Option<&Command>) -> String {
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let usage = command.clone().render_usage();
     let mut text = format!("\n{level} {name}\n\n{}\n\n```text\n{usage}\n```\n", escape(&about));
-    let is_inherited =
-        |arg: &Arg| arg.is_global_set() && parent.is_some_and(|p| p.get_arguments().any(|a| a == arg));
+    let is_inherited = |arg: &Arg| {
+        arg.is_global_set()
+            && parent.is_some_and(|p| p.get_arguments().any(|a| a == arg && a.is_global_set()))
+    };
     // Only the top-level options have headings.
     let is_shared = |arg: &&Arg| parent.is_some() && arg.get_help_heading().is_some();
     let mut shared: Vec<_> =
