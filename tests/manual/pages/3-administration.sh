@@ -20,7 +20,9 @@ poll 'leasehold pools' lan-prefixes
 poll 'leasehold frontends' fe-b
 poll 'leasehold nodes' store-3
 poll 'leasehold lease 2001' ACTIVE
-poll 'leasehold leases --duid' 2001:db8:1::7
+for text in 'find 5254' 'find 2001' 'find --partial' 'leases --mac'; do poll "$text" 2001:db8:1::7; done
+poll 'find printer'
+poll 'find ge-'
 poll 'leases --link' ACTIVE
 poll '--filter' 2001:db8:1::7
 serve 'leasehold trace' trace desk
@@ -76,6 +78,7 @@ run '--merge-history' Merged
 poll 'history 2001:db8:1::7' held
 run '--at'
 poll '--duid' 2001:db8:1::7
+poll '--mac' 2001:db8:1::7
 run '--until'
 run 'openssl rand'
 run 'openssl dgst' '[0-9a-f]{64}'
