@@ -168,8 +168,12 @@ fn sigpipe_ends_commands_but_not_nodes() {
     assert_eq!(status.signal(), Some(libc::SIGPIPE), "{status}, {stderr}");
     assert!(run(&["man", &pages]).0.success(), "it prints nothing");
 
-    let tested: BTreeSet<&str> =
-        lines.iter().map(|line| line[0]).chain(["store", "frontend", "store-export", "man"]).collect();
+    // `join` is exempt, because it needs a cluster with a signing key.
+    let tested: BTreeSet<&str> = lines
+        .iter()
+        .map(|line| line[0])
+        .chain(["store", "frontend", "store-export", "man", "join"])
+        .collect();
     let command = Cli::command();
     let all: BTreeSet<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
     let admin = command.find_subcommand("admin").unwrap();

@@ -26,7 +26,7 @@ run 'backup --check' 'is a valid backup'
 
 machine=dhcp1
 crash store dhcp2 dhcp3
-machine=desk poll '--stale status' 'the store has no quorum'
+machine=desk poll 'status --stale' 'the store has no quorum'
 crash store dhcp1
 poll frontend-status 'has been disconnected'
 lease "${relayed[@]}"

@@ -238,7 +238,7 @@ fn top_watches_and_commands_survive_leader_failure() {
         "was not draining",
     );
     let new = cluster.leader().unwrap();
-    top.expect("the new leader", |text| text.contains(&format!(": leader {new} ")) && is_busy(text));
+    top.expect("the new leader", |text| text.contains(&format!(": leader {new},")) && is_busy(text));
     let screen = watch.expect("the new leader", |text| {
         text.lines().any(|line| line.split_whitespace().eq(["leader", new.as_str()]))
     });
@@ -250,7 +250,7 @@ fn top_watches_and_commands_survive_leader_failure() {
 
     cluster.kill("fe-a").unwrap();
     top.expect("the failover", |text| text.contains("fe-a      down") && text.contains("INTERRUPTED"));
-    top.resize(70, 15);
+    top.resize(70, 16);
     top.expect("a smaller frame", |text| text.contains("closed  (1 of") && text.contains("\nevent "));
     top.resize(120, 40);
     top.expect("a larger frame", |text| !text.contains("closed  (") && text.contains("; q to quit"));
