@@ -283,7 +283,7 @@ mod tests {
                 assert_eq!(state, expected, "{first:?} {second:?}: {reason}");
                 let describes_both =
                     reason.contains(first.description()) && reason.contains(second.description());
-                assert!(describes_both || state == RelationshipState::Normal);
+                assert!(describes_both || state == Normal);
             }
         }
     }
