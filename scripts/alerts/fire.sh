@@ -152,6 +152,7 @@ packet_faults() {
     cause "the firewall drops responses from fe-a" AnswersNotSent
     nft "add table inet faults; add chain inet faults out { type filter hook output priority 0; }
         add rule inet faults out udp sport 154${number[fe-a]} drop"
+    clients 1 fe-a --rate 20/s --clients 400 --duration 20s
     expect AnswersNotSent
     nft delete table inet faults
 }

@@ -16,15 +16,15 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 480s
+        eval_time: 495s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: store-2 has a certificate that expires in 20 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 480s
+        eval_time: 495s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing",instance="store-2",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-3 has a certificate that expires in 5 days
@@ -32,7 +32,7 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 465s
+        eval_time: 480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
@@ -40,12 +40,12 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 465s
+        eval_time: 480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing",instance="fe-a",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
         eval_time: 780s
@@ -53,10 +53,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 600s
+        eval_time: 615s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
@@ -70,7 +70,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 525s
+        eval_time: 540s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
         eval_time: 1065s
@@ -78,15 +78,15 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 525s
+        eval_time: 540s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 900s
+        eval_time: 915s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 525s
+        eval_time: 540s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
         eval_time: 900s
@@ -97,7 +97,7 @@ tests:
         eval_time: 1080s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1290s
+        eval_time: 1305s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing",job="leasehold",pool="guests",severity="critical"}', value: 1}
       # Before and after: disk writes on store-2 hang
@@ -121,12 +121,12 @@ tests:
         eval_time: 1635s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1875s
+        eval_time: 1890s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 1935s
+        eval_time: 1950s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
         eval_time: 2145s
@@ -134,15 +134,15 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 1935s
+        eval_time: 1950s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2145s
+        eval_time: 2160s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected, with an autonomy of 40 s
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 1935s
+        eval_time: 1950s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
         eval_time: 2370s
@@ -150,7 +150,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 1965s
+        eval_time: 1980s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
         eval_time: 2340s
@@ -158,7 +158,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected and 300 clients exhaust its reserve
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 1965s
+        eval_time: 1980s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
         eval_time: 2295s
@@ -174,7 +174,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
         eval_time: 1365s
@@ -182,10 +182,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 375s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 2265s
+        eval_time: 2280s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
@@ -229,6 +229,192 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
+      - series: 'leasehold_health_findings{code="ca_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="ca_expiring",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="ca_expiring",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="ca_untrusted",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="ca_unused",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="ca_unused",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="ca_unused",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="certificate_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="clock_wrong",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="clock_wrong",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 1+0x95 0+0x37 1+0x33 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="clock_wrong",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x27 1+0x5 stale _x184
+      - series: 'leasehold_health_findings{code="data_loss",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="data_loss",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 1+0x14
+      - series: 'leasehold_health_findings{code="data_loss",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="disk_full",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="disk_full",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0 0 1+0x36 0+0x128 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="disk_full",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="disk_slow",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="disk_slow",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0 0 1+0x41 0+0x8 1+0x2 0+0x111 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="disk_slow",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="dns_updates_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="duplicate_frontend",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="election_blocked",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="election_blocked",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="election_blocked",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="frontend_down",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="frontend_down",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x95 1+0x36 0 1 0+0x32 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="frontend_down",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="frontend_drained",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="frontend_drained",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 1 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="frontend_drained",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 1+0x21 0+0x11 stale _x184
+      - series: 'leasehold_health_findings{code="history_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="history_failing",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x2 1+0x35 0+0x128 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="history_failing",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="link_down",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="link_down",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="link_down",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="link_limit",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="link_limit",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 2+0x95 1+0x36 2 1 2+0x32 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="link_limit",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x27 2+0x5 stale _x184
+      - series: 'leasehold_health_findings{code="no_leader",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="no_leader",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x160 1+0x6 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="no_leader",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="no_network",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="no_network",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="no_network",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="nodes_unreachable",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 1 1 0+0x41 1+0x8 0+0x90 1+0x16 0+0x6 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="other",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="other",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="other",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="pool_full",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="pool_full",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x38 1+0x52 2+0x33 1 2 2+0x39 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="pool_full",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="pool_nearly_full",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 1+0x38 0+0x128 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x27 1+0x5 stale _x184
+      - series: 'leasehold_health_findings{code="ranges_blocking",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="ranges_stuck",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="relationship_down",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="relationship_down",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="relationship_down",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="relays_unrestricted",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="renewal_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="renewal_failing",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="renewal_failing",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="restore_hold",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="restore_hold",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="restore_hold",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="unknown_leases",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="unknown_leases",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="unknown_leases",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="unknown_link",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="unknown_link",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="unknown_link",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x33 stale _x184
+      - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x220
+      - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 0 stale _x34 1+0x167 stale _ 0+0x14
+      - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-2",job="leasehold",severity="action"}'
+        values: _x3 0+0x25 1+0x7 stale _x184
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
         values: 0+0x216
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
