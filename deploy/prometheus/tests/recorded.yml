@@ -9,11 +9,11 @@ tests:
         eval_time: 390s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 3225s
+        eval_time: 3300s
         exp_samples: []
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
         eval_time: 495s
@@ -37,7 +37,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
         eval_time: 480s
@@ -48,7 +48,7 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 780s
+        eval_time: 795s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
@@ -62,10 +62,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 780s
+        eval_time: 795s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
@@ -73,7 +73,7 @@ tests:
         eval_time: 540s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 1065s
+        eval_time: 1080s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
@@ -89,12 +89,12 @@ tests:
         eval_time: 540s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 900s
+        eval_time: 930s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 more clients exhaust the pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1080s
+        eval_time: 1095s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
         eval_time: 1305s
@@ -105,15 +105,15 @@ tests:
         eval_time: 1095s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1245s
+        eval_time: 1260s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-a is paused half of the time at 1,000 clients/s
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1320s
+        eval_time: 1335s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1590s
+        eval_time: 1605s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall drops responses from fe-a
@@ -129,7 +129,7 @@ tests:
         eval_time: 1950s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2145s
+        eval_time: 2160s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
@@ -145,7 +145,7 @@ tests:
         eval_time: 1950s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2370s
+        eval_time: 2385s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
@@ -166,10 +166,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down while running, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2400s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2580s
+        eval_time: 2610s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
@@ -177,7 +177,7 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 1365s
+        eval_time: 1380s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
@@ -190,42 +190,42 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2610s
+        eval_time: 2655s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2790s
+        eval_time: 2850s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2610s
+        eval_time: 2655s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2835s
+        eval_time: 2880s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2850s
+        eval_time: 2910s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2970s
+        eval_time: 3030s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: all store nodes start with empty disks
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 2985s
+        eval_time: 3045s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3075s
+        eval_time: 3150s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3090s
+        eval_time: 3165s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3225s
+        eval_time: 3300s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
@@ -416,370 +416,384 @@ tests:
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-2",job="leasehold",severity="action"}'
         values: _x3 0+0x25 1+0x7 stale _x184
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x33 0+0x164 stale _x15
+        values: 0 0 stale _x34 0+0x167 stale _x16
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x2 0+0x33 stale _x180
+        values: _x3 0+0x33 stale _x184
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 0 1 stale _x33 0+0x164 stale _x15
+        values: 0 1 stale _x34 0+0x167 stale _x16
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x2 1+0x21 0+0x11 stale _x180
+        values: _x3 1+0x21 0+0x11 stale _x184
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x33 1+0x164 stale _x15
+        values: 1 1 stale _x34 1+0x167 stale _x16
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x2 1+0x33 stale _x180
+        values: _x3 1+0x33 stale _x184
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 1 0 stale _x33 1+0x95 0+0x36 1+0x31 stale _x15
+        values: 1 0 stale _x34 1+0x95 0+0x36 1 0 1+0x32 stale _x16
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x2 1 0 0+0x19 1+0x11 stale _x180
+        values: _x3 1 0 0+0x19 1+0x11 stale _x184
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 31535991+0x216
+        values: 31535991+0x221
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 31535991+0x216
+        values: _ 31535991+0x220
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: 31535991+0x28 86428+0x178 stale _x8
+        values: 31535991+0x29 86429+0x183 stale _x7
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: 31535991+0x167 31536166+0x39 stale _x8
+        values: 31535991+0x169 31536169+0x5 _ 31536169+0x35 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: 31535991+0x26 _ 31535991+0x172 _ 31535991+0x14
+        values: 31535991 31535991 _ 31535991+0x201 stale _ 31535991+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: 31535991+0x28 1728027+0x6 stale _ 1728027+0x137 stale _x25 1728027+0x14
+        values: 31535991+0x29 1728028+0x6 stale _ 1728028+0x140 stale _x26 1728028+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: 31535991+0x28 432028+0x162 stale _x9 432028+0x14
+        values: _ 31535991+0x28 432029+0x165 stale _x10 432029+0x14
+      - series: 'leasehold_certificate_renews{instance="calm-fe",job="leasehold-calm"}'
+        values: 0+0x221
+      - series: 'leasehold_certificate_renews{instance="calm-store",job="leasehold-calm"}'
+        values: _ 0+0x220
+      - series: 'leasehold_certificate_renews{instance="fe-a",job="leasehold"}'
+        values: 0+0x213 stale _x7
+      - series: 'leasehold_certificate_renews{instance="fe-b",job="leasehold"}'
+        values: 0+0x175 _ 0+0x35 stale _x8
+      - series: 'leasehold_certificate_renews{instance="store-1",job="leasehold"}'
+        values: 0 0 _ 0+0x201 stale _ 0+0x14
+      - series: 'leasehold_certificate_renews{instance="store-2",job="leasehold"}'
+        values: 0+0x36 stale _ 0+0x140 stale _x26 0+0x14
+      - series: 'leasehold_certificate_renews{instance="store-3",job="leasehold"}'
+        values: _ 0+0x194 stale _x10 0+0x14
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x28 1+0x178 stale _x8
+        values: 0+0x29 1+0x145 _ 1+0x35 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x168 1+0x38 stale _x8
+        values: 0+0x170 1+0x4 _ 1+0x35 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
-        values: 0+0x29 1+0x177 stale _x8
+        values: 0+0x30 1+0x182 stale _x7
       - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
-        values: 0+0x28 1+0x139 0 1 1+0x36 stale _x8
+        values: 0+0x29 1+0x140 0 1 1+0x2 _ 1+0x35 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: 0 1 1+0x21 0+0x183 stale _x8
+        values: 0 0 1+0x22 0+0x150 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x216
+        values: 1+0x221
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: 1 1 0 1 1+0x197 0+0x5 stale _x8
+        values: 1+0x2 0 1 1+0x201 0+0x6 stale _x7
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: 1+0x34 0 1 1+0x94 0+0x36 1+0x32 0+0x5 stale _x8
+        values: 1 1 0 1 1+0x128 0+0x36 1+0x5 _ 1+0x28 0+0x6 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x216
+        values: 1+0x221
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: 1+0x133 2+0x73 stale _x8
+        values: 1+0x133 2+0x79 stale _x7
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: 1+0x168 2+0x38 stale _x8
+        values: 1+0x169 2+0x5 _ 2+0x35 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: 1+0x26 _ 1+0x104 2+0x67 _ 0+0x14
+        values: 1 1 _ 1+0x130 2+0x70 stale _ 0+0x14
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: 1+0x35 stale _ 1+0x94 2+0x42 stale _x25 0+0x14
+        values: 1+0x36 stale _ 1+0x94 2+0x45 stale _x26 0+0x14
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: 1+0x133 2+0x57 stale _x9 0+0x14
+        values: _ 1+0x132 2+0x61 stale _x10 0+0x14
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x216
+        values: 1+0x221
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: 1+0x207 stale _x8
+        values: 1+0x213 stale _x7
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: 1 0 0+0x21 1+0x144 0 1 1+0x36 stale _x8
+        values: 1 1 0+0x22 1+0x4 0 1 1+0x138 0 1 1+0x2 _ 1+0x35 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: 1+0x26 _ 1+0x165 0+0x6 _ 1+0x14
+        values: 1 1 _ 1+0x194 0+0x6 stale _ 1+0x14
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: 1 1 0 1 1+0x31 stale _ 1+0x137 stale _x25 1+0x14
+        values: 1+0x36 stale _ 1+0x50 0 1 1+0x87 stale _x26 1+0x14
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: 1+0x191 stale _x9 1+0x14
+        values: _ 1+0x194 stale _x10 0 1 1+0x12
       - series: 'leasehold_store_data_lost{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_store_data_lost{instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x33 0+0x164 _ 1+0x14
+        values: 0 0 stale _x34 0+0x167 stale _ 1+0x14
       - series: 'leasehold_store_data_lost{instance="store-2",job="leasehold"}'
-        values: _x2 0+0x33 stale _x180
+        values: _x3 0+0x33 stale _x184
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 478150656+0x216
+        values: _ 478150656+0x220
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: 478150656 478150656 505413632 477102080 477102080+0x22 _ 505413632 477102080 477102080+0x170 _ 495976448 478150656 478150656+0x12
+        values: 478150656 478150656 _ 505413632 477102080 477102080+0x23 505413632 477102080 477102080+0x173 stale _ 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: 478150656+0x35 stale _ 505413632 477102080 477102080+0x135 stale _x25 495976448 478150656 478150656+0x12
+        values: 478150656+0x36 stale _ 505413632 477102080 477102080+0x138 stale _x26 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: 478150656+0x37 41943040+0x36 478150656+0x116 stale _x9 495976448 478150656 478150656+0x12
+        values: _ 478150656+0x37 41943040+0x36 478150656+0x119 stale _x10 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0+0x172 _ 0+0x14
+        values: 0 0 _ 0+0x201 stale _ 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: 0+0x35 stale _ 0+0x38 1+0x11 0+0x86 stale _x25 0+0x14
+        values: 0+0x36 stale _ 0+0x38 1+0x11 0+0x89 stale _x26 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: 0+0x191 stale _x9 0+0x14
+        values: _ 0+0x194 stale _x10 0+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 536870912+0x216
+        values: _ 536870912+0x220
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: 536870912+0x26 _ 536870912+0x172 _ 536870912+0x14
+        values: 536870912 536870912 _ 536870912+0x201 stale _ 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: 536870912+0x35 stale _ 536870912+0x137 stale _x25 536870912+0x14
+        values: 536870912+0x36 stale _ 536870912+0x140 stale _x26 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: 536870912+0x191 stale _x9 536870912+0x14
+        values: _ 536870912+0x194 stale _x10 536870912+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: 18 19 25+6x214
+        values: _ 19 24 30 35 41+6x26 202+6x134 1011 1016 1022 1028 1033+6x2 1050 1055 1061 1065 1072 1077 1084 1090 1094 1101 1107+6x5 1142+5x2 1158 1164 1169 1174 1180+6x9 1239+6x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: 38 54 16 36 57 77 98 118 139 159 180 200 221 241 263 284 306 326 347 367 388 408 429 449 476 496 517 _ 33 67 96 116 138 158 183 198 217 237 258 278 300+21x2 362 383 403 425 445+21x5 570+21x2 634 654 675 695 717+21x2 779+21x2 843 864 886 906 928 949 971 992 1014 1039 1061+21x5 1188+21x2 1253+21x4 1350 1408 1457 1510 1551 1593 1630 1680 1726 1768 1801 1829 1864 1895 1927 1956 1996+38x2 2113 2158 2179 2204 2222 2257 2276 2299 2320 2341 2363 2383 2404+21x2 2468 2488 2509 2531 2570 2595 2616+21x2 2682+20x2 2743+20x9 2944 2964 2985 3005 3026 3046 3067+20x3 3148+20x4 3258+20x7 3427 3449 3469+21x2 3533 3553 3576+21x2 3638 3660 3680 3701 3721 3742 3762 3783 3803 3824 3844+21x2 3898+0x8 _ 14+0x14
+        values: 35 38 _ 9 29 51+21x2 113 135 155+21x2 219 240 262 282 304 325 347+21x2 409 430 454 479 499 521 542 23 60 92 113 134 156 177 197 213 233 254 274 296 317 339 360 382 402 424 445 467 487 509 530 552 573 595 615 637 657 678 698+21x2 762 783 805 826 848 869 891 911 933 954 976 997 1022 1045 1066 1086 1107 1127 1148+21x3 1231 1252 1272 1294 1315 1336 1345 1364 1386 1402 1420 1442 1461 1480 1503 1522 1545+20x2 1609 1629 1650 1676 1698+25x2 1776 1823 1882 1953 2027 2061 2082 2105 2125 2147 2167 2189 2209 2232 2253+21x3 2388 2463 2534 2587 2630 2673 2709 2742 2764 2784 2805+21x4 2909+21x2 2971 2991 3012 3033 3053 3074 3094+21x4 3198 3218 3239 3259 3282 3293 3306+17x2 3358+13x2 3399 3414 3430 3444 3457 3474 3489 3497 3510 3518 3523 3535 3555 3576 3595 3615 3636 3658 3677 3694 3715 3734 3754 3776 3796 3818 3829+0x8 stale _ 12 14 14+0x12
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: 32 40 52 73 93 114 134 155 175 196 216 237 257+21x2 321+21x2 383 404 424 445 465 486 515 535 556 576 603 638 674 694 716 736 761 781 stale _ 6+10x2 35+10x10 144+10x11 263+10x7 342+10x2 368+0x13 370 371 386 431 479 515 555 591 636 679 718 749 777 805 837 863 891 924 960 994 1030 1069 1112 1129 1149 1181 1200 1222 1243 1266 1285 1306 1325 1348 1369 1391 1410 1432 1452 1486 1517 1537 1559 1580 1604+20x2 1665+20x9 1866 1886 1907 1927 1948+20x5 2069+20x5 2198+20x6 2346 2366 2387+21x3 2470 stale _x25 14+0x14
+        values: 34 34 46 50 68 89 111+21x4 215 237 258 280 301 323 344 366 387 409 430 451 471 493 523 543 565+21x2 651 687 707 728 750 771 791 stale _ 6 15 25 35 44+10x9 143+10x7 222+10x8 311+10x5 363+0x13 365 365 366 387 403 420 443 464 481 504 524 545 565 585 609+20x2 675 698 722 749 774 816 863 925 999 1043 1063 1085 1106 1128 1149 1170 1192 1212 1234 1255 1275 1298 1348 1423 1488 1545 1582 1625 1664 1696 1721 1741 1762+21x4 1866 1886 1908+20x2 1969 1990 2010 2031 2051+21x4 2155 2175 2196+20x2 2250 2261 2273 2289 2307 2319 2332 2345 2363 2372 2386 2398 2411 2426 2438 2445 2454 stale _x26 9 14 14+0x12
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: 32 37 49 71 91 112 132 153 173 194 214 235 255+21x2 319 339 361 381 402 422 443 463 484 510 530 551 571 592 627 666 686 708 728 753 773 787 809 829 850 870 892+21x2 954+21x3 1037 1058 1077 1099 1119 1141 1161 1183 1204 1225 1245 1266 1286 1308 1328 1349 1369 1390 1412 1434 1454 1476 1496 1519 1540 1562 1583 1608 1631+21x5 1758+21x2 1823+21x5 1968+45x2 2095 2138 2170 2209 2254+39x2 2358 2384 2419 2445 2472 2499 2538 2574 2608 2645 2697 2709 2730 2757 2782 2803 2825 2847 2868 2888 2909 2931 2952 2974 2994 3014 3036 3066 3101 3121 3143 3164 3184 3207 3227 3248 3267 3288 3308+20x2 3367 3388 3408 3428 3449+20x2 3510+20x4 3609 3628 3650+20x5 3779 3798 3818+20x4 3927+21x3 4009 4032 4054+20x2 4113 4133 4155 4175 4196 4216 4237 4256 4277 4297 4319 4338 4359 4381 stale _x9 14+0x14
+        values: _ 34 44 50 64 86 107 129 150 170 192 212 234 255 277 298+21x2 362+21x2 424 445 465 487 514 534 556+21x2 640 671 694 714 737 757 778 791 813 833 855 875 898 919 941+21x3 1026+21x3 1111 1132 1154+21x3 1237+21x2 1299 1321 1342 1364 1385 1407 1427 1450 1470 1492 1513 1535 1556 1578 1599 1625 1647 1667 1688 1708 1729+21x2 1791 1812 1832 1853 1875+21x2 1932 1947 1966 1982 1999 2021 2042 2061 2081+22x2 2142 2164 2183+21x2 2248 2271 2296+26x2 2385 2429 2485 2562 2613 2634 2654 2677 2697 2718 2741+21x2 2805+21x3 2909 2987 3058 3120 3159 3200 3240 3275 3303 3323 3344+21x4 3448 3468 3490+20x2 3551 3572 3592 3613 3633+21x4 3737 3757 3778 3797 3819 3834 3847 3860 3874 3891 3906 3919 3934 3950 3959 3973 3988 4001 4016 4027 4033 4040 4045 4054 4070 4088 4108 4129 4149 4170 4190+18x2 4243 4263 4284 4304 4326 stale _x10 7 14 14+0x12
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: 0 0 0.01 0.01 0.02+0x7 0.03+0x6 0.04+0x6 0.05+0x2 0.09 0.1+0x7 0.11+0x6 0.12+0x7 0.13+0x7 0.14+0x5 0.15+0x5 0.16+0x7 0.17+0x5 0.18+0x6 0.19+0x5 0.2+0x5 0.21+0x6 0.22+0x6 0.23+0x6 0.24+0x6 0.25+0x6 0.26+0x5 0.27+0x6 0.28+0x6 0.29+0x4 0.3+0x4 0.31+0x5 0.32+0x6 0.33+0x5 0.34+0x5 0.35+0x4 0.36+0x4 0.37+0x4 0.38+0x5
+        values: _ 0+0x2 0.01+0x7 0.02+0x7 0.03+0x5 0.04+0x7 0.05+0x7 0.06+0x7 0.07+0x4 0.08+0x7 0.09+0x8 0.1+0x7 0.11+0x5 0.12+0x6 0.13+0x7 0.14+0x7 0.15+0x9 0.16+0x7 0.17+0x8 0.18+0x8 0.19+0x7 0.2+0x7 0.21+0x7 0.22+0x8 0.23+0x4 0.24+0x6 0.25+0x8 0.26+0x6 0.27+0x4 0.28+0x4 0.29+0x4 0.3
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: 0.01+0x2 0.02+0x2 0.03+0x2 0.04 0.04 0.05+0x3 0.06 0.06 0.07+0x2 0.08+0x2 0.09+0x2 0.1 _ 0.02 0.03 0.03 0.04+0x2 0.05 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.09 0.1 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.14 0.15 0.15 0.16 0.16 0.17 0.17 0.18 0.18 0.19 0.2 0.2 0.21 0.22 0.23 0.23 0.24 0.25 0.25 0.26 0.27 0.27 0.28 0.29 0.29 0.3 0.31 0.32 0.32 0.33 0.33 0.34 0.35 0.36 0.36 0.37 0.38+0x2 0.4 0.41 0.42 0.43 0.44 0.46 0.47 0.48 0.49 0.5 0.51 0.52 0.54 0.55 0.56 0.57 0.58 0.59 0.61 0.62 0.62 0.63 0.64 0.65 0.65 0.66 0.67 0.67 0.68 0.69 0.69 0.7 0.7 0.71 0.71 0.72 0.72 0.73 0.74 0.75 0.75 0.76 0.76 0.77 0.77 0.78 0.79 0.79 0.8 0.81 0.81 0.82 0.82 0.83 0.84 0.84 0.85 0.85 0.86 0.87 0.87 0.88 0.89 0.89 0.9 0.91 0.92 0.92 0.93 0.94 0.94 0.95 0.96 0.97 0.97 0.99 0.99 1 1.01 1.02 1.03 1.03 1.04 1.05 1.05 1.06 1.07 1.07 1.08 1.08 1.09 1.1 1.11 1.11 1.12 1.13 1.14 1.15 1.16 1.17 1.18 1.19+0x8 _ 0+0x14
+        values: 0.01 0.01 _ 0.06 0.06 0.07+0x2 0.08 0.08 0.09+0x2 0.1 0.1 0.11+0x3 0.12 0.12 0.13+0x2 0.14 0.14 0.15+0x2 0.02 0.02 0.03 0.03 0.04+0x2 0.05 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.09 0.1 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.14+0x2 0.15 0.15 0.16 0.16 0.17 0.18 0.18 0.19 0.19 0.2 0.2 0.21 0.21 0.22 0.22 0.23 0.23 0.24+0x2 0.25 0.26+0x2 0.27 0.27 0.28 0.28 0.29 0.3+0x2 0.31+0x2 0.32 0.32 0.33 0.33 0.34 0.34 0.35 0.38 0.39 0.39 0.4 0.41 0.41 0.42 0.42 0.43 0.43 0.44 0.44 0.45 0.46 0.48 0.49 0.51 0.51 0.52 0.52 0.53 0.53 0.54+0x2 0.55 0.55 0.56 0.56 0.57 0.58 0.59 0.61 0.62 0.63 0.64 0.65 0.66+0x2 0.67 0.68 0.68 0.69+0x2 0.7 0.7 0.71 0.71 0.72 0.72 0.73+0x2 0.74 0.74 0.75 0.75 0.76 0.76 0.77 0.77 0.78+0x3 0.79+0x2 0.83 0.84 0.85 0.86+0x3 0.87+0x3 0.88 0.89 0.9 0.9 0.91 0.91 0.92 0.93 0.94 0.94 0.95+0x2 0.96 0.96 0.97 0.98+0x8 stale _ 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: 0 0.01 0.01 0.02 0.02 0.03+0x2 0.04 0.04 0.05 0.05 0.06 0.06 0.07 0.08 0.08 0.09 0.1+0x2 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15 0.16 0.17 0.18 0.18 0.19 0.2 0.2 stale _ 0.62 1.62 2.63 3.54 4.54 5.54 6.56 7.56 8.57 9.58 10.59 11.59 12.6 13.62 14.53 15.53 16.54 17.55 18.56 19.56 20.57 21.58 22.59 23.6 24.6 25.61 26.52 27.53 28.54 29.56 30.57 31.58 32.6 33.61 34.52 35.52 36.54 37.05+0x13 51.2 51.2 51.21 51.22 51.23 51.23 51.24 51.25 51.26 51.27 51.27 51.28 51.29 51.3 51.3 51.31 51.32 51.33 51.34 51.35 51.35 51.36 51.37 51.37 51.38 51.38 51.39 51.39 51.4+0x2 51.41 51.41 51.42 51.42 51.43+0x2 51.44 51.44 51.45 51.46+0x2 51.47 51.47 51.48 51.48 51.49+0x2 51.5 51.5 51.51 51.51 51.52 51.52 51.53+0x2 51.54 51.54 51.55 51.55 51.56+0x2 51.57 51.57 51.58 51.58 51.59 51.59 51.6 51.6 51.61 51.63 51.63 51.64 51.65 51.65 51.66 51.66 51.67 51.67 51.68 51.7 stale _x25 0+0x14
+        values: 0 0 0.01 0.01 0.02+0x2 0.03 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.1 0.1 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15 0.16+0x2 0.17 0.18 0.19 0.19 0.2 0.2 0.21 0.21 stale _ 0.64 1.55 2.56 3.57 4.48 5.49 6.51 7.51 8.52 9.53 10.54 11.55 12.55 13.56 14.48 15.49 16.5 17.51 18.53 19.53 20.55 21.56 22.47 23.48 24.5 25.5 26.51 27.52 28.53 29.54 30.55 31.46 32.47 33.48 34.49 35.5 36.51 36.72+0x13 51.48+0x2 51.49+0x2 51.5+0x2 51.51+0x2 51.52 51.52 51.53 51.54 51.54 51.55+0x2 51.56 51.56 51.57 51.58 51.59 51.6 51.6 51.61+0x3 51.62+0x2 51.63+0x2 51.64 51.64 51.65 51.66 51.67 51.68 51.68 51.69 51.7 51.7 51.71+0x3 51.72+0x2 51.73+0x2 51.74+0x2 51.75+0x2 51.76+0x2 51.77+0x2 51.78+0x2 51.79+0x4 51.8+0x2 51.81+0x2 51.82 51.83 51.83 51.84+0x3 stale _x26 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: 0.01+0x3 0.02 0.02 0.03+0x3 0.04 0.04 0.05+0x2 0.06 0.06 0.07+0x2 0.08+0x2 0.09+0x2 0.1 0.1 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15+0x2 0.16 0.16 0.17+0x2 0.18+0x2 0.19+0x2 0.2 0.2 0.21+0x2 0.22 0.22 0.23+0x2 0.24 0.24 0.25 0.25 0.26 0.26 0.27+0x2 0.28 0.28 0.29 0.3 0.3 0.31 0.31 0.32 0.32 0.33+0x2 0.34 0.34 0.35 0.35 0.36 0.36 0.37 0.37 0.38 0.38 0.39 0.4 0.41 0.42 0.43 0.44 0.45 0.46 0.46 0.47 0.48 0.49 0.5 0.51 0.52 0.52 0.53 0.54 0.55 0.56 0.56 0.58+0x2 0.59 0.59 0.6 0.6 0.61+0x2 0.62 0.62 0.63 0.63 0.64 0.64 0.65 0.65 0.66 0.67 0.67 0.68 0.68 0.69+0x2 0.7+0x2 0.71 0.71 0.72 0.72 0.73 0.74+0x2 0.75 0.75 0.76 0.76 0.77 0.77 0.78 0.78 0.79 0.79 0.8 0.81 0.82 0.82 0.83 0.83 0.84 0.84 0.85 0.86 0.86 0.87 0.87 0.88 0.89 0.89 0.9 0.9 0.91 0.91 0.92 0.93 0.94 0.94 0.95 0.96 0.96 0.97 0.97 0.98 0.98 0.99 0.99 1 stale _x9 0+0x14
+        values: _ 0 0.01+0x2 0.02 0.02 0.03 0.04 0.05 0.05 0.06+0x2 0.07+0x2 0.08+0x2 0.09 0.09 0.1+0x2 0.11 0.11 0.12+0x2 0.13 0.13 0.14+0x2 0.15+0x2 0.16 0.16 0.17+0x2 0.18 0.18 0.19 0.19 0.2+0x2 0.21+0x2 0.22 0.23+0x2 0.24 0.24 0.25+0x2 0.26 0.26 0.27 0.27 0.28+0x2 0.29 0.29 0.3+0x2 0.31 0.31 0.32+0x2 0.33+0x2 0.34+0x2 0.35 0.35 0.36+0x3 0.37 0.37 0.38+0x2 0.39+0x2 0.41+0x2 0.42 0.42 0.43 0.43 0.44+0x2 0.45 0.45 0.46 0.47 0.47 0.48 0.49 0.5+0x2 0.51+0x3 0.52+0x2 0.53+0x2 0.54 0.55 0.56 0.57 0.58 0.58 0.59 0.59 0.6+0x2 0.61+0x2 0.62+0x2 0.63+0x2 0.64+0x2 0.65+0x2 0.66+0x2 0.67+0x3 0.68+0x3 0.69 0.69 0.7 0.7 0.71+0x2 0.72+0x2 0.73+0x3 0.74+0x2 0.75 0.75 0.76 0.76 0.77 0.78+0x2 0.79+0x2 0.8 0.8 stale _x10 0+0x14
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0+0x172 _ 0+0x14
+        values: 0 0 _ 0+0x201 stale _ 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: 0+0x35 stale _ 0+0x137 stale _x25 0+0x14
+        values: 0+0x36 stale _ 0+0x140 stale _x26 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: 0+0x37 1+0x36 0+0x116 stale _x9 0+0x14
+        values: _ 0+0x38 1+0x35 0+0x119 stale _x10 0+0x14
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: 1 1 0+0x24 _ 0+0x7 1+0x157 0+0x6 _ 1+0x14
+        values: 1 1 _ 0+0x33 1+0x160 0+0x6 stale _ 1+0x14
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: 0 0 1+0x33 stale _ 0+0x137 stale _x25 0+0x14
+        values: 0+0x2 1+0x33 stale _ 0+0x140 stale _x26 0+0x14
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: 0+0x191 stale _x9 0+0x14
+        values: _ 0+0x194 stale _x10 0+0x14
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x33 0 0 1+0x42 0+0x7 1+0x88 0+0x15 stale _x7 1+0x14
+        values: 1 1 stale _x34 0 0 1+0x41 0+0x8 1+0x90 0+0x16 stale _x8 1+0x14
       - series: 'leasehold_store_quorum_margin{instance="store-2",job="leasehold"}'
-        values: _x2 1+0x33 stale _x180
+        values: _x3 1+0x33 stale _x184
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: 3+0x26 _ 3+0x172 _ 3+0x14
+        values: 3 3 _ 3+0x201 stale _ 3+0x14
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: 3+0x35 stale _ 3+0x137 stale _x25 3+0x14
+        values: 3+0x36 stale _ 3+0x140 stale _x26 3+0x14
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: 3+0x191 stale _x9 3+0x14
+        values: _ 3+0x194 stale _x10 0 3 3+0x12
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+15x216
+        values: 0+15x221
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 0+15x216
+        values: _ 15+15x220
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: 0+15x91 1381 1395 1410+15x113 stale _x8
+        values: 0+15x213 stale _x7
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: 0+15x28 495+15x178 stale _x8
+        values: 0+15x29 510+15x145 _ 2715+15x35 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: 0+15x26 _ 420+15x172 _ 3030+15x14
+        values: 0 15 _ 45+15x201 stale _ 3105+15x14
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: 0+15x35 stale _ 570+15x137 stale _x25 3030+15x14
+        values: 0+15x36 stale _ 585+15x140 stale _x26 3105+15x14
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: 0+15x191 stale _x9 3030+15x14
+        values: _ 15+15x194 stale _x10 3105+15x14
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x33 5 5 7+0x36 5+0x15 4+0x36 5+0x3 4+0x37 5+0x7 6+0x22 _ 1+0x14
+        values: 0 0 stale _x34 5 5 6 7 7+0x34 5+0x16 4+0x35 5+0x3 4+0x29 3 4 4+0x4 5 4 5+0x8 6+0x23 stale _ 1+0x14
       - series: 'leasehold_warnings{instance="store-2",job="leasehold"}'
-        values: _x2 0+0x25 1 1 4+0x5 stale _x180
+        values: _x3 0+0x25 1 1 4+0x5 stale _x184
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x216
+        values: 1+0x221
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: 1+0x207 0+0x8
+        values: 1+0x213 0+0x7
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: 1+0x207 0+0x8
+        values: 1+0x175 _ 1+0x35 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: 1+0x26 0 1 1+0x171 0 1 1+0x13
+        values: 1 1 0 1 1+0x200 0 0 1+0x14
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: 1+0x35 0 0 1+0x137 0+0x25 1+0x14
+        values: 1+0x36 0 0 1+0x140 0+0x26 1+0x14
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: 1+0x191 0+0x9 1+0x14
+        values: _ 1+0x194 0+0x10 1+0x14
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: 0+0x216
+        values: _ 0+0x220
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: 0+0x26 _ 0+0x140 1+0x31 _ 0+0x14
+        values: 0 0 _ 0+0x167 1+0x33 stale _ 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: 0+0x35 stale _ 0+0x130 1+0x6 stale _x25 0+0x14
+        values: 0+0x36 stale _ 0+0x131 1+0x8 stale _x26 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: 0+0x168 1+0x22 stale _x9 0+0x14
+        values: _ 0+0x169 1+0x24 stale _x10 0+0x14
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86395 86393 86400+0x214
+        values: 86395-1x2 86400+0x218
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86399 86398 86399 86399 86400+0x31 86399 86400 86400+0x66 86399+0x5 86400 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x64 86399-1x2 86395-1x10 stale _x8
+        values: 86398 86399 86398 86400 86399 86400 86400+0x31 86399 86400 86400+0x51 86399+0x10 86400 86399 86399 86399 86400+0x9 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x50 86399 86400 86400+0x14 86399-1x4 86395-1x11 stale _x7
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 39 38 39 39 40+0x31 39 40 40+0x66 39+0x5 40 40 39 40 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40+0x64 39-1x2 35-1x10 stale _x8
+        values: 38 39 38 40 39 40 40+0x31 39 40 40+0x51 39+0x10 40 39 39 39 40+0x9 39 40 39 40 39 40 39 40 39 40 39 40 40+0x50 39 40 40+0x14 39-1x4 35-1x11 stale _x7
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86399 86398 86399 86399 86400+0x31 86399 86400 86400+0x66 86399+0x5 86400 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x64 86399-1x2 86395-1x10 stale _x8
+        values: 86398 86399 86398 86400 86399 86400 86400+0x31 86399 86400 86400+0x51 86399+0x10 86400 86399 86399 86399 86400+0x9 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x50 86399 86400 86400+0x14 86399-1x4 86395-1x11 stale _x7
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400+0x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x36 86399 86398 86399-1x37 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x14 stale _x8
+        values: 86399 86398 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86400 0 86400 86399 86400 86399 86400-1x2 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399+0x2 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x38 0 86400 86399 86398 86399 _ 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 40 40 40 39 40 39 40 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 40+0x2 39 40 39 40 40 40 39 40 39 40 39 40 39 40 40+0x36 39 38 39-1x37 0 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x14 stale _x8
+        values: 39 38 39+0x2 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 39 38 39 38 40 0 40 39 40 39 40-1x2 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39+0x2 38 39 38 39 39 39 38 39 38 39 38 39 38 40 40+0x36 39 38 39-1x39 40-1x2 39 _ 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x6 33-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400+0x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x36 86399 86398 86399-1x37 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x14 stale _x8
+        values: 86399 86398 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86400 0 86400 86399 86400 86399 86400-1x2 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399+0x2 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x38 0 86400 86399 86398 86399 _ 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86400+0x216
+        values: 86400+0x221
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86400+0x207 stale _x8
+        values: 86400+0x213 stale _x7
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 40+0x207 stale _x8
+        values: 40+0x213 stale _x7
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86400+0x207 stale _x8
+        values: 86400+0x213 stale _x7
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400+0x207 stale _x8
+        values: 86400+0x175 _ 86400+0x35 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40+0x207 stale _x8
+        values: 40+0x175 _ 40+0x35 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400+0x207 stale _x8
+        values: 86400+0x175 _ 86400+0x35 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x205 18446744073709550000+0x10
+        values: _ 18446744073709552000+0x205 18446744073709550000+0x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x33 1+0x38 0+0x125 stale _x15
+        values: 20 20 stale _x34 1+0x38 0+0x128 stale _x16
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
+        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x33 256+0x132 171+0x31 stale _x15
+        values: 256 256 stale _x34 256+0x133 171+0x33 stale _x16
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x15 18446744073709550000+0x39 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000 18446744073709535000 18446744073709533000+0x12 18446744073709531000+0x78 stale _x15
+        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x15 18446744073709550000+0x40 18446744073709548000+0x2 18446744073709545000+0x3 18446744073709543000+0x2 18446744073709541000+0x4 18446744073709540000 18446744073709540000 18446744073709537000+0x39 18446744073709535000+0x53 stale _x16
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x33 1+0x91 0+0x72 stale _x15
+        values: 1 1 stale _x34 1+0x91 0+0x33 1 0 0+0x39 stale _x16
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x2 20+0x25 17 7 1+0x5 stale _x180
+        values: _x3 20+0x26 10 1 1+0x4 stale _x184
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x2 18446744073709552000+0x33 stale _x180
+        values: _x3 18446744073709552000+0x33 stale _x184
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x2 256+0x33 stale _x180
+        values: _x3 256+0x33 stale _x184
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x2 18446744073709552000+0x33 stale _x180
+        values: _x3 18446744073709552000+0x33 stale _x184
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x2 1+0x33 stale _x180
+        values: _x3 1+0x33 stale _x184
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x216
+        values: _ 18446744073709552000+0x220
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x33 20+0x164 stale _x15
+        values: 20 20 stale _x34 20+0x167 stale _x16
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
+        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x33 256+0x164 stale _x15
+        values: 256 256 stale _x34 256+0x167 stale _x16
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
+        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x33 1+0x164 stale _x15
+        values: 1 1 stale _x34 1+0x167 stale _x16
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x2 20+0x33 stale _x180
+        values: _x3 20+0x33 stale _x184
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x2 18446744073709552000+0x33 stale _x180
+        values: _x3 18446744073709552000+0x33 stale _x184
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x2 256+0x33 stale _x180
+        values: _x3 256+0x33 stale _x184
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x2 18446744073709552000+0x33 stale _x180
+        values: _x3 18446744073709552000+0x33 stale _x184
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x2 1+0x33 stale _x180
+        values: _x3 1+0x33 stale _x184
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x110 262 1075 1662 2231 2585 2702 2743+40x6 3024 3064 3103 3143 3172+0x79 stale _x8
+        values: 0+0x111 1253 2881 4705 5962 6913 7014 7113 7215 7331 7453 7569 7697 7815 7932 8054 8177 8308 8406 8406+0x83 stale _x7
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x90 298 933 1645 2538 3543 4535 5495 6576 7713 8829 9937 11123 12307 13486 14731 15983 17273 17273 18545 19771 21006+0x96 stale _x8
+        values: 0+0x91 287 287 1099 2067 3389 4963 6462 7996 11465 11909 13865 15998 18371 20852 23449 26257 31437 34342 37336 40337 41196 41308 41308+0x99 stale _x7
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: 0+0x216
+        values: 0+0x221
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x213 stale _x7
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x76 2+0x60 26 55 108 166 223 288 359 430 491 536 564 594 630 647 655 681 712 736 768 795 829 853 860 862 862+0x3 864 865 873 875 875+0x37 stale _x8
+        values: 0+0x76 2+0x60 6 38 68 127 191 247 312 393 461 512 548 580 613 635 649 661 692 722 746 783 816 844 855 863 863+0x4 864 866 875+0x6 _ 875+0x35 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x207 stale _x8
+        values: 0+0x175 _ 0+0x35 stale _x8
       - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x216
+        values: 1+0x221
       - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x216
+        values: _ 1+0x220
       - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.2.0"}'
-        values: 1+0x207 stale _x8
+        values: 1+0x213 stale _x7
       - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.2.0"}'
-        values: 1+0x207 stale _x8
+        values: 1+0x175 _ 1+0x35 stale _x8
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.0"}'
-        values: 1+0x26 stale _x174 1+0x14
+        values: 1 1 _ 1+0x25 stale _x177 1+0x14
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.1"}'
-        values: _x28 1+0x172 stale _x15
+        values: _x29 1+0x175 stale _x16
       - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.2.0"}'
-        values: 1+0x35 stale _ 1+0x137 stale _x25 1+0x14
+        values: 1+0x36 stale _ 1+0x140 stale _x26 1+0x14
       - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.2.0"}'
-        values: 1+0x191 stale _x9 1+0x14
+        values: _ 1+0x194 stale _x10 1+0x14

@@ -63,7 +63,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     show(report.plan.join("\n"))?;
     if let Some(file) = histories.first().filter(|_| plan == Plan::Nothing) {
         show(format!(
-            "If lease history is missing, run `leasehold admin backup --merge-history {}`.",
+            "If lease history is missing, run `leasehold backup --merge-history {}`.",
             file.display()
         ))?;
     }
