@@ -41,7 +41,11 @@ pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
     let file = to.file(role);
     let is_new = !file.exists();
     let done = if to.is_complete() {
-        "Nothing was changed.".to_owned()
+        format!(
+            "Nothing was changed, because this token was already used here. To change settings, edit {}. An expired \
+             or revoked certificate needs a new token.",
+            file.display()
+        )
     } else {
         to.check_replaceable()?;
         join(command, &to)?;

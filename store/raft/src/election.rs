@@ -97,7 +97,7 @@ impl Election {
         self.committed = self.committed.max(committed);
     }
 
-    /// Adopts a leader's commit index even if it is lower, so that entries that are lost for good do not block every
+    /// Adopts a leader's commit index even if it is lower, so that permanently lost entries do not block every
     /// later election.
     pub(crate) fn record_leader(&mut self, committed: u64) {
         self.committed = committed;

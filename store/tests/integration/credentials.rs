@@ -116,6 +116,19 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
     for (token, name) in [(&first, "fe-a"), (&spare, "root"), (&store, "s1")] {
         expect_refusal(token, name, "is taken").await;
     }
+    let leader = cluster.leader().await;
+    expect_refusal(&token(&cluster, "store", &leader).await, "", "is running").await;
+    let request = v1::RevokeCertificatesRequest { role: "operator".into(), name: "fe-a".into() };
+    let revoke = async |mut store: CredentialsClient<Channel>| match store
+        .revoke_certificates(request.clone())
+        .await
+    {
+        Err(status) if status.code() == tonic::Code::NotFound => {
+            Ok(Response::new(status.message().to_owned()))
+        }
+        other => other.map(|_| Response::new(String::new())),
+    };
+    assert!(admin(&cluster, revoke).await.contains("--role frontend"));
     expect_refusal(&Token { role: Role::Admin, ..first.clone() }, "", "role frontend").await;
     let request = v1::RevokeTokenRequest { id: store.id() };
     admin(&cluster, async |mut store| store.revoke_token(request.clone()).await).await;

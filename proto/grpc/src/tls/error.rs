@@ -166,7 +166,7 @@ fn explain_alert(alert: AlertDescription) -> String {
             "it requires a certificate issued by its cluster's CA".to_owned()
         }
         AlertDescription::CertificateRevoked => "our certificate has been revoked".to_owned(),
-        AlertDescription::CertificateExpired => "our certificate has expired or is not valid yet".to_owned(),
+        AlertDescription::CertificateExpired => "our certificate has expired or is not valid yet; check the clocks, then renew it or join with a token for the same name".to_owned(),
         AlertDescription::UnknownCA => "it does not trust the CA that signed our certificate".to_owned(),
         AlertDescription::DecryptError => {
             "it cannot verify our certificate's signature (a different CA with the same name?)".to_owned()

@@ -37,7 +37,7 @@ use crate::identity::{Caller, PeerInfo};
 /// Capacity of the queue of connections waiting for tonic.
 const READY_QUEUE: usize = 64;
 
-/// Capacity of the queue of join requests. Further ones are told to retry.
+/// Capacity of the queue of join requests. Further ones must retry.
 const JOIN_QUEUE: usize = 32;
 
 /// Delay after a failed accept (for example, out of descriptors), to avoid a busy loop.

@@ -65,6 +65,15 @@ impl CredentialsService {
         holder.name = name.to_owned();
         if role == Role::Store {
             holder.address = members::node(name, &request.address)?.address;
+            // Joining would revoke that node's certificate, which can cost the quorum.
+            let members = self.admin.node.metrics_now().members;
+            let mut running = members.iter().filter(|m| m.is_reachable() || m.node.name == self.admin.name);
+            if let Some(other) = running.find(|m| m.node.name == name && m.node.address != holder.address) {
+                return Err(invalid(format!(
+                    "{name} is running at {}; stop it first, or add a node with a token that has no name",
+                    other.node.address
+                )));
+            }
             if let Some(other) = self.members().iter().find(|m| m.address == holder.address && m.name != name)
             {
                 return Err(invalid(format!(

@@ -129,6 +129,11 @@ impl CredentialsService {
             )));
         }
         let known = self.names_in_use(identity.role()).contains(name);
+        if !known
+            && let Some(role) = Role::ALL.into_iter().find(|role| self.names_in_use(*role).contains(name))
+        {
+            return Err(Status::not_found(format!("{name} has the role {role}: use `--role {role}`")));
+        }
         let holder = v1::HolderRow { role: args.role.clone(), name: name.clone(), ..Default::default() };
         self.commit(Change::Revoke(holder)).await?;
         Ok(v1::RevokeCertificatesAnswer { known })

@@ -129,7 +129,7 @@ fn run(disaster: Disaster, frontends: Frontends) {
         cluster.wait_until("the new frontends", TIMEOUT, is_up).unwrap();
     }
 
-    // New and former clients ask first, before renewals can tell the store anything.
+    // New and former clients ask first, before renewals can confirm anything.
     let must_serve = has_survivor || disaster == Disaster::Reverted;
     let timeout = if must_serve { TIMEOUT } else { PATIENCE };
     clients.each(&former, Client::start);
