@@ -22,6 +22,13 @@ impl FromStr for LinkLayer {
     }
 }
 
+/// Parses a complete MAC address, since a truncated one would silently match nothing.
+pub(crate) fn parse_mac(text: &str) -> Result<LinkLayer, String> {
+    Some(text.parse::<LinkLayer>()?).filter(|mac| mac.0.len() >= 6).ok_or_else(|| {
+        "a MAC address has six bytes; to search for a part, use `leasehold find --partial`".to_owned()
+    })
+}
+
 /// Parses a DUID. Also accepts Kea's log format, `duid=[00:01:…]`.
 pub fn parse_duid(text: &str) -> Result<Duid, String> {
     let bare = text.trim().trim_end_matches(',');

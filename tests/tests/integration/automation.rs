@@ -74,6 +74,9 @@ fn taking_leases_is_refused_until_it_is_allowed() {
     run(&cluster, 0, "network apply - --dry-run", &cut);
     run(&cluster, 5, "network apply - --yes", &cut);
     run(&cluster, 5, "network rollback 1", "");
+    let restricted = NETWORK.replacen("[[link]]", "[[link]]\nclasses = ['x']", 1)
+        + "[[class]]\nname = 'x'\ntest = 'option[15].exists'";
+    run(&cluster, 5, "network apply -", &restricted);
 
     let lease = &admin_json(&cluster, &["leases", "--pool", "addresses"])[0];
     let [address, duid] = ["lease", "duid"].map(|key| lease[key].as_str().unwrap());

@@ -17,7 +17,7 @@ use serde::Serialize;
 use crate::client::StoreAccess;
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::selectors::{LinkLayer, duid_hint, parse_duid, parse_lease};
+use crate::selectors::{LinkLayer, duid_hint, parse_duid, parse_lease, parse_mac};
 use crate::view::mac_text;
 
 /// Shorter gaps are not reported, because a follower always lags slightly.
@@ -39,7 +39,7 @@ pub(crate) struct HistoryArguments {
     #[arg(long, value_parser = parse_duid)]
     duid: Option<Duid>,
     /// Show the leases of clients with this MAC address, in any common notation.
-    #[arg(long, conflicts_with_all = ["address", "duid"])]
+    #[arg(long, conflicts_with_all = ["address", "duid"], value_parser = parse_mac)]
     mac: Option<LinkLayer>,
     /// Time to look up.
     #[arg(long, value_name = "TIME", value_parser = datetime::parse, conflicts_with_all = ["from", "until"])]

@@ -11,7 +11,7 @@ use leasehold_proto::v1;
 use super::lease::view::{self, LeaseView};
 use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::selectors::{LinkLayer, duid_hint, hint_if, parse_duid};
+use crate::selectors::{LinkLayer, duid_hint, hint_if, parse_duid, parse_mac};
 
 #[derive(Args, Debug)]
 pub(crate) struct LeaseFilter {
@@ -19,7 +19,7 @@ pub(crate) struct LeaseFilter {
     #[arg(long, value_parser = parse_duid)]
     pub(crate) duid: Option<Duid>,
     /// Show only clients with this MAC address, in any common notation.
-    #[arg(long)]
+    #[arg(long, value_parser = parse_mac)]
     mac: Option<LinkLayer>,
     /// Show only leases on this link.
     #[arg(long)]

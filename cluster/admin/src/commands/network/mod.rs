@@ -158,6 +158,11 @@ pub(super) async fn run(
             notes.iter().for_each(output::eprint);
             let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
             let diff = compare(&require_valid(before)?, &require_valid(after)?);
+            if are_files == [true, false] && to == "current" && !diff.is_empty() {
+                output::eprint(
+                    "note: the file is the old side; to see what it would change, use `diff current FILE`",
+                );
+            }
             let lines: Vec<String> = diff.iter().map(|difference| difference.text.clone()).collect();
             let table = view::differences(&lines, usize::MAX);
             let text =

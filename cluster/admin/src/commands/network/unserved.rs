@@ -7,7 +7,7 @@ use leasehold_proto::v1;
 
 use crate::client::{AdminError, StoreAccess};
 
-/// Returns a warning for each relationship whose clients would have no server.
+/// Returns a warning for each relationship or link whose clients would have no server.
 pub(super) async fn check(
     access: &StoreAccess,
     old: &Network,
@@ -45,9 +45,17 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
         }
         // Pools are matched by their addresses, since their names may have changed.
         let successors: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
-        let before =
-            old.pools.iter().filter(|old| successors.iter().any(|new| new.geometry.overlaps(&old.geometry)));
-        let leases: u64 = before.filter_map(|pool| active.get(pool.name.as_str())).sum();
+        // If a pool keeps its frontends, their outage is not caused by this change.
+        let is_kept = |name: &String| name.is_empty() || frontends.contains(&name.as_str());
+        let keeps_frontends =
+            |pool: &String| match before.relationships.iter().find(|r| r.pools.contains(pool)) {
+                Some(r) => is_kept(&r.primary) && is_kept(&r.secondary),
+                None => before.auto.iter().flat_map(|auto| &auto.frontends).all(is_kept),
+            };
+        let moved = old.pools.iter().filter(|old| {
+            successors.iter().any(|new| new.geometry.overlaps(&old.geometry)) && !keeps_frontends(&old.name)
+        });
+        let leases: u64 = moved.filter_map(|pool| active.get(pool.name.as_str())).sum();
         let names = frontends.join(", ");
         (leases > 0).then(|| {
             format!(
@@ -66,7 +74,20 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
         .auto
         .as_ref()
         .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), &is_auto_pool));
-    configured.chain(auto).collect()
+    let restricted = new.links.iter().filter(|link| !link.classes.is_empty()).filter_map(|link| {
+        let was = old.link_named(&link.name)?;
+        let admits_fewer =
+            was.classes.is_empty() || was.classes.iter().any(|class| !link.classes.contains(class));
+        let pools = old.pools.iter().filter(|pool| admits_fewer && pool.link == was.id);
+        let leases: u64 = pools.filter_map(|pool| active.get(pool.name.as_str())).sum();
+        (leases > 0).then(|| {
+            format!(
+                "link {}: clients outside its classes can no longer renew (up to {leases} leases)",
+                link.name
+            )
+        })
+    });
+    configured.chain(auto).chain(restricted).collect()
 }
 
 #[cfg(test)]
@@ -107,6 +128,10 @@ mod tests {
             warning(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)")
         );
         assert!(warning("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
+        let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count: 7 }];
+        let (same, pool) =
+            (network("q", &pair("fb")), v1::PoolInfo { name: "q".into(), leases, ..Default::default() });
+        assert!(lines(&same, &same, &[], &[pool]).is_empty(), "the frontends were already down");
         assert_eq!(warning(&pair("fe-b"), 7) + &warning(&pair("fb"), 0), "");
     }
 }
