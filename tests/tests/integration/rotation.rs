@@ -37,9 +37,12 @@ fn change_ownership(key: PathBuf) -> impl Fn() -> (u32, u32, u32) {
     move || fs::metadata(&key).map(|key| (key.uid(), key.gid(), key.mode())).unwrap()
 }
 
-/// The files in a directory with their contents.
+/// The certificates, keys and CRLs in a directory. Nodes write their member lists there at any time.
 fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_file());
+    let files = fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|kind| kind == "pem" || kind == "key"));
     let mut all: Vec<_> = files.map(|path| (path.clone(), fs::read(path).unwrap())).collect();
     all.sort();
     all
