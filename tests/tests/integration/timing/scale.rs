@@ -158,7 +158,8 @@ fn shares_during(cluster: &LocalCluster, run: &Run, duration: Duration) -> Share
         .collect()
 }
 
-/// Checks that each of five frontends sends between 10 % and 40 % of the responses.
+/// Checks that each of five frontends sends between 8 % and 40 % of the responses. One of eight shards has
+/// 12.5 % of the clients on average, with a standard deviation of 2 % among 300.
 fn expect_fair(what: &str, shares: &Shares) {
     let total: u64 = shares.values().sum();
     let percent: Vec<String> =
@@ -166,7 +167,10 @@ fn expect_fair(what: &str, shares: &Shares) {
     println!("{what}: {total} answers: {}", percent.join(", "));
     assert!(total > 0);
     for (name, responses) in shares {
-        assert!((total..=4 * total).contains(&(responses * 10)), "{name} has {responses} of {total} answers");
+        assert!(
+            (8 * total..=40 * total).contains(&(responses * 100)),
+            "{name} has {responses} of {total} answers"
+        );
     }
 }
 
