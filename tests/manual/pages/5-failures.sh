@@ -38,6 +38,7 @@ machine=desk
 run --dry-run 'within seconds'
 run --yes 'All pools are open'
 wait_until has_incarnation 2
+wait_until prints "incarnation 2" admin status
 wait_until prints ACTIVE admin leases
 wait_until is_healthy
 lease "${relayed[@]}"

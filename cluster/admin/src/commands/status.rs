@@ -145,6 +145,9 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
             fields.add_row([label.to_owned(), value]);
         }
     }
+    if view.incarnation > 1 {
+        fields.add_row(["restored".to_owned(), format!("yes (incarnation {})", view.incarnation)]);
+    }
     if view.reservations > 0 {
         let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
         fields.add_row([
