@@ -1,4 +1,4 @@
-//! What a frontend tells the store about its latest session, so that the store can detect data loss (R11).
+//! What a frontend reports about its latest session, so that the store can detect data loss (R11).
 
 use super::handover::{duration, millis};
 use crate::convert::ConvertError;

@@ -19,7 +19,7 @@ pub(crate) enum SessionOrigin {
     Replaced,
     /// A state that this node does not have: either data was lost, or this node is a stale leader.
     Unknown { is_rollback: bool },
-    /// The session is already on record as evidence of data loss.
+    /// The session is already recorded as evidence of data loss.
     Lost,
 }
 
