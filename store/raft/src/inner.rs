@@ -55,12 +55,21 @@ pub(crate) struct Inner<R: Replicated> {
 }
 
 impl<R: Replicated> Inner<R> {
+    /// The replica is locked while an entry is applied. Replication must keep running during that wait.
+    fn read_replica<T>(&self, read: impl FnOnce(&R) -> T) -> T {
+        let locked = || read(&self.replica.lock().unwrap_or_else(PoisonError::into_inner));
+        match tokio::runtime::Handle::current().runtime_flavor() {
+            tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(locked),
+            _ => locked(),
+        }
+    }
+
     pub(crate) fn lineage(&self) -> v1::RaftLineage {
-        self.replica.lock().unwrap_or_else(PoisonError::into_inner).lineage()
+        self.read_replica(R::lineage)
     }
 
     pub(crate) fn invites(&self, name: &str) -> bool {
-        self.replica.lock().unwrap_or_else(PoisonError::into_inner).invites(name)
+        self.read_replica(|replica| replica.invites(name))
     }
 
     pub(crate) fn blocked_election(&self) -> Option<BlockedElection> {
