@@ -34,6 +34,8 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
         let (_, leader) = metrics::membership_and_leader(&inner.raft);
         return Outcome::Redirect(v1::RaftRedirect { leader });
     }
+    // This can wait for an entry to be applied, so it must not hold up membership changes.
+    let has_invitation = inner.invites(&node.name);
     let Ok(_guard) = inner.membership_lock.try_lock() else {
         return Outcome::Retry("another node is joining".into());
     };
@@ -44,7 +46,7 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
     // The members may have changed before the lock was taken.
     let status = metrics::current(&inner.raft);
     let was_removed = inner.channels.roster().removed().contains(&node.name);
-    let is_invited = inner.config.is_listed(&node.name) && !was_removed || inner.invites(&node.name);
+    let is_invited = inner.config.is_listed(&node.name) && !was_removed || has_invitation;
     if !is_invited && status.members.iter().all(|member| member.node.name != node.name) {
         return reject_non_member(inner, node, was_removed, has_data).await;
     }
