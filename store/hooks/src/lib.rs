@@ -1,0 +1,1 @@
+//! Delivery of lease events to webhooks and programs.
