@@ -131,7 +131,8 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 /// Formats bytes as text if they are printable ASCII, otherwise as `0x`-prefixed hex.
-fn text_or_hex(bytes: &[u8]) -> String {
+#[must_use]
+pub fn text_or_hex(bytes: &[u8]) -> String {
     if bytes.iter().all(|byte| (b' '..=b'~').contains(byte)) && !bytes.starts_with(b"0x") {
         String::from_utf8_lossy(bytes).into_owned()
     } else {

@@ -63,6 +63,7 @@ const HOOKS: &[(&str, bool, &str)] = &[
     ("_cmds", false, "use the equivalent `leasehold` commands"),
     ("lease_query", false, "configure [leasequery] in each frontend's node file"),
     ("legal_log", false, "configure [history] on the store nodes"),
+    ("run_script", true, "add a [[hook]] with `program` and `kea = true` to each store node's file"),
     ("sql", false, "leases and host reservations are kept in the store"),
     ("limits", true, "configure [limits] for links and classes"),
     ("flex_id", true, "`identifier-expression` must be relay6[N].option[CODE].hex, with code 18, 37 or 38"),

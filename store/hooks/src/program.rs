@@ -1,0 +1,121 @@
+//! Runs a program for an event.
+
+use std::io::{self, Read};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::{AccessFlags, Pid, access};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{ChildStderr, Command};
+
+use crate::config::ProgramConfig;
+use crate::error::Failure;
+use crate::event::{Event, plain_text};
+use crate::{kea, launcher, sandbox};
+
+/// `EX_DATAERR` in sysexits.h.
+const REJECTED: i32 = 65;
+/// `EX_TEMPFAIL`.
+const TRY_LATER: i32 = 75;
+const STDERR_LEN_MAX: usize = 1024;
+/// A process that left the group can keep standard error open indefinitely.
+const STDERR_WAIT: Duration = Duration::from_millis(100);
+
+/// Finds the mistakes that would make every run fail.
+pub(crate) fn check(program: &ProgramConfig) -> Result<(), String> {
+    sandbox::rules(program)?;
+    let path = program.path.display();
+    if !program.path.is_file() || access(&program.path, AccessFlags::X_OK).is_err() {
+        return Err(format!(
+            "{path} is not a file that this user can execute; correct the path or run `chmod a+rx` on it"
+        ));
+    }
+    let mut start = Vec::new();
+    std::fs::File::open(&program.path)
+        .and_then(|file| file.take(256).read_to_end(&mut start))
+        .map_err(|error| format!("cannot read {path}: {error}"))?;
+    match start.split(|byte| *byte == b'\n').next().unwrap_or_default() {
+        [b'#', b'!', .., b'\r'] => Err(format!("{path} has Windows line endings (CRLF); save it with LF")),
+        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] => Ok(()),
+        _ => Err(format!(
+            "{path} must start with a line such as #!/bin/sh, in UTF-8 without a byte order mark"
+        )),
+    }
+}
+
+pub(crate) async fn deliver(program: &ProgramConfig, event: &Event) -> Result<(), Failure> {
+    let payload = event.payload();
+    let (input, data) = (format!("{payload}\n"), &payload["data"]);
+    let fields = [&payload, data].into_iter().filter_map(|fields| fields.as_object()).flatten();
+    let variables: Vec<_> = fields
+        .filter(|(_, value)| !value.is_object())
+        .map(|(name, value)| (format!("LEASEHOLD_{}", name.to_uppercase()), plain_text(value)))
+        .collect();
+    if !program.kea {
+        return run(program, None, &variables, &input).await;
+    }
+    for point in kea::hook_points(event.kind) {
+        let variables = [variables.clone(), kea::variables(point, event, data)].concat();
+        run(program, Some(point), &variables, &input).await?;
+    }
+    Ok(())
+}
+
+async fn run(
+    program: &ProgramConfig,
+    argument: Option<&str>,
+    variables: &[(String, String)],
+    input: &str,
+) -> Result<(), Failure> {
+    let cannot_start = |error| Failure::unavailable("cannot start the program", error);
+    let mut command = Command::from(launcher::command(program, variables).map_err(cannot_start)?);
+    let (status, stderr) = supervise(command.args(argument), input).await.map_err(cannot_start)?;
+    if status.success() {
+        return Ok(());
+    }
+    Err(Failure {
+        reason: format!("the program failed ({status})"),
+        detail: String::from_utf8_lossy(stderr.trim_ascii()).replace(char::is_control, " "),
+        is_permanent: status.code() == Some(REJECTED),
+        is_unavailable: matches!(status.code(), Some(TRY_LATER | launcher::CANNOT_EXECUTE)),
+    })
+}
+
+/// Returns the exit status and the end of standard error.
+async fn supervise(command: &mut Command, input: &str) -> io::Result<(ExitStatus, Vec<u8>)> {
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
+    let group = child.id().map(|id| ProcessGroup(Pid::from_raw(id.cast_signed())));
+    let (mut stdin, mut stderr) =
+        child.stdin.take().zip(child.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
+    let mut tail = Vec::new();
+    let pipes = async {
+        // The program does not have to read its input.
+        let write = async move { stdin.write_all(input.as_bytes()).await.ok() };
+        tokio::join!(write, read_tail(&mut stderr, &mut tail));
+    };
+    let status = tokio::select! {
+        status = child.wait() => status?,
+        () = pipes => child.wait().await?,
+    };
+    drop(group);
+    let _ = tokio::time::timeout(STDERR_WAIT, read_tail(&mut stderr, &mut tail)).await;
+    Ok((status, tail))
+}
+
+async fn read_tail(stderr: &mut ChildStderr, tail: &mut Vec<u8>) {
+    tail.reserve(4 * STDERR_LEN_MAX);
+    while let Ok(1..) = stderr.read_buf(tail).await {
+        tail.drain(..tail.len().saturating_sub(STDERR_LEN_MAX));
+    }
+}
+
+/// Kills the group when dropped, which includes timeouts and the loss of leadership.
+struct ProcessGroup(Pid);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        let _ = killpg(self.0, Signal::SIGKILL);
+    }
+}

@@ -1,0 +1,157 @@
+//! Posts events, signed as the Standard Webhooks specification describes.
+
+use std::error::Error;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use data_encoding::{BASE64, BASE64_NOPAD};
+use hmac::{Hmac, Mac};
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, StatusCode, header};
+use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::{self, Client};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use leasehold_proto_grpc::tls::pem_text;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+use sha2::Sha256;
+
+use crate::config::{Url, WebhookConfig};
+use crate::error::Failure;
+use crate::event::Event;
+
+const FILE_LEN_MAX: u64 = 1 << 20;
+const SECRETS_MAX: usize = 4;
+/// A response's body is read only so that the connection can be reused.
+const BODY_LEN_MAX: usize = 64 << 10;
+const BODY_WAIT: Duration = Duration::from_millis(200);
+
+pub(crate) struct Webhook {
+    url: Url,
+    secrets: Vec<Hmac<Sha256>>,
+    client: Client<HttpsConnector<HttpConnector>, String>,
+}
+
+impl Webhook {
+    pub(crate) fn open(config: &WebhookConfig) -> Result<Self, String> {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls(config)?)
+            .https_or_http()
+            .enable_http1()
+            .wrap_connector(tcp);
+        let client = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
+        Ok(Self { url: config.url.clone(), secrets: read_secrets(&config.secret_file)?, client })
+    }
+
+    pub(crate) async fn deliver(&self, event: &Event) -> Result<(), Failure> {
+        let (body, now) = (event.payload().to_string(), jiff::Timestamp::now().as_second());
+        let request = Request::post(&self.url.0)
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::USER_AGENT, concat!("leasehold/", env!("CARGO_PKG_VERSION")))
+            .header("webhook-id", &event.id)
+            .header("webhook-timestamp", now)
+            .header("webhook-signature", self.sign(&event.id, now, &body))
+            .body(body)
+            .map_err(|error| Failure::unavailable("cannot build the request", error))?;
+        let response = self.client.request(request).await.map_err(|error| explain(&error))?;
+        let status = response.status();
+        let _ =
+            tokio::time::timeout(BODY_WAIT, Limited::new(response.into_body(), BODY_LEN_MAX).collect()).await;
+        if status.is_success() {
+            return Ok(());
+        }
+        let remedy =
+            if status.is_redirection() { "; redirects are not followed, so correct `url`" } else { "" };
+        // Other client errors usually mean a wrong URL or secret, and the events should survive until that is fixed.
+        let is_permanent = status == StatusCode::UNPROCESSABLE_ENTITY;
+        let is_unavailable =
+            matches!(status.as_u16(), 300..=399 | 401 | 403..=405 | 408 | 410 | 429 | 502..=504);
+        Err(Failure {
+            reason: format!("HTTP {status}{remedy}"),
+            detail: String::new(),
+            is_permanent,
+            is_unavailable,
+        })
+    }
+
+    pub(crate) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
+        let signed = format!("{id}.{timestamp}.{body}");
+        let tags = self.secrets.iter().map(|secret| secret.clone().chain_update(&signed).finalize());
+        tags.map(|tag| format!("v1,{}", BASE64.encode(&tag.into_bytes()))).collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl fmt::Debug for Webhook {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Webhook").finish_non_exhaustive()
+    }
+}
+
+fn explain(error: &legacy::Error) -> Failure {
+    let mut cause: &(dyn Error + 'static) = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    // Other errors may name the server.
+    let reason = match cause.downcast_ref::<io::Error>() {
+        Some(cause) if cause.raw_os_error().is_some() => cause.kind().to_string(),
+        _ if error.is_connect() => "name resolution or the TLS handshake failed".to_owned(),
+        _ => "no valid HTTP response".to_owned(),
+    };
+    Failure::unavailable(reason, cause)
+}
+
+fn tls(config: &WebhookConfig) -> Result<ClientConfig, String> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?;
+    let mut roots = RootCertStore::empty();
+    if let Some(ca) = &config.ca {
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(ca)?).collect();
+        roots.add_parsable_certificates(certificates.unwrap_or_default());
+        if roots.is_empty() {
+            return Err(format!("{}: expected the receiver's CA certificate in PEM format", ca.display()));
+        }
+    } else if config.url.is_https() {
+        let missing = "this system has no trusted CA certificates; install ca-certificates or set `ca`";
+        return Ok(builder.with_native_roots().map_err(|_| missing)?.with_no_client_auth());
+    }
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}
+
+/// Reads one secret per line. Errors never quote the file.
+fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
+    let decode = |text: &str| {
+        let bytes =
+            BASE64_NOPAD.decode(text.strip_prefix("whsec_")?.trim_end_matches('=').as_bytes()).ok()?;
+        Hmac::new_from_slice(&bytes).ok().filter(|_| (24..=64).contains(&bytes.len()))
+    };
+    let secrets: Option<Vec<_>> =
+        String::from_utf8_lossy(&read(file)?).split_whitespace().map(decode).collect();
+    secrets.filter(|secrets| (1..=SECRETS_MAX).contains(&secrets.len())).ok_or_else(|| {
+        format!(
+            "{}: expected 1 to {SECRETS_MAX} lines, each with `whsec_` and 24 to 64 bytes in base64; generate one \
+             with `echo whsec_$(head -c 32 /dev/urandom | base64)`",
+            file.display()
+        )
+    })
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    match std::fs::File::open(file).and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes)) {
+        Err(error) => Err(format!("cannot read {}: {error}", file.display())),
+        Ok(len) if len as u64 > FILE_LEN_MAX => {
+            Err(format!("{} is larger than 1 MiB; check the path", file.display()))
+        }
+        Ok(_) => Ok(pem_text(bytes)),
+    }
+}
