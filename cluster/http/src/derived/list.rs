@@ -1,0 +1,131 @@
+//! Gives all lists the same pagination, whether or not their RPC has pages.
+//!
+//! A cursor holds the sort key of the last item, so it works on any node and while items come and go.
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use leasehold_common::bytes::hex;
+use leasehold_proto::types::parse_hex;
+use prost::Message;
+use prost_reflect::{DynamicMessage, Kind, MethodDescriptor, Value as Proto};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::field::{Field, fields};
+use super::rpc::Rpc;
+use super::{grpc, output, schema};
+use crate::call::{self, Call, LIMIT_MAX};
+use crate::problem::Problem;
+use crate::route::{JSON, Route};
+
+#[derive(Deserialize, JsonSchema)]
+struct PageQuery {
+    /// The maximum number of items. The default is 1,000.
+    #[schemars(range(min = 1, max = LIMIT_MAX))]
+    limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
+}
+
+impl Rpc {
+    /// A route that lists the response's first field. The `key` fields identify an item and, if the RPC has pages,
+    /// must agree with their order.
+    pub(super) fn list(self, key: &'static [&'static str]) -> Route {
+        let mut members = members(&self.method);
+        members[0].name = "items".to_owned();
+        let mut route = self.route(move |method, call, request| page(method, call, request, key));
+        route.responses.push((
+            JSON,
+            Box::new(move |generator| {
+                let mut schema = schema::response(&members, generator);
+                schema["properties"]["next_cursor"] =
+                    json!({ "type": ["string", "null"], "description": "Null on the last page." });
+                schema
+            }),
+        ));
+        route.query::<PageQuery>()
+    }
+}
+
+/// The response's fields, without those that the cursor replaces.
+fn members(method: &MethodDescriptor) -> Vec<Field> {
+    let mut members = fields(&method.output());
+    if method.input().get_field_by_name("after").is_some() {
+        members.retain(|field| !matches!(&*field.name, "next" | "more"));
+    }
+    members
+}
+
+async fn page(
+    method: MethodDescriptor,
+    call: Call,
+    mut request: DynamicMessage,
+    key: &[&str],
+) -> Result<Response, Problem> {
+    let query: PageQuery = call.query()?;
+    let limit = call::limit(query.limit)?;
+    // The part of the request that selects the RPC's page, and the last key that was returned from it.
+    let (mut start, mut last) = (DynamicMessage::new(method.input()), Vec::new());
+    if let Some(cursor) = &query.cursor {
+        let (name, encoded, position): (String, String, Vec<String>) = call::position(cursor)?;
+        let encoded = parse_hex(&encoded).unwrap_or_default();
+        if name != method.name() || start.merge(&*encoded).is_err() {
+            return Err(call::invalid_cursor());
+        }
+        if let Some((after, value)) = start.fields().find(|(field, _)| field.name() == "after") {
+            request.set_field(&after, value.clone());
+        }
+        last = position;
+    }
+    let (mut response, _) = grpc::send(&call.access, &method, &request).await?;
+
+    let members = members(&method);
+    let items = response.get_field_mut(&members[0].proto).as_list_mut().expect("a list comes first");
+    items.retain(|item| sort_key(item, key) > last);
+    items.sort_by_cached_key(|item| sort_key(item, key));
+    let mut has_more = items.len() > limit;
+    items.truncate(limit);
+    let last_item = items.last().cloned();
+    last = last_item.as_ref().map_or(last, |item| sort_key(item, key));
+    match method.input().get_field_by_name("after") {
+        Some(after) if after.kind() == Kind::Uint64 => {
+            if let Some(number) = last_item.and_then(|item| member(&item, "number")) {
+                has_more |= response.has_field_by_name("more");
+                start.set_field(&after, number);
+            }
+        }
+        Some(after) if !has_more && response.has_field_by_name("next") => {
+            start.set_field(&after, response.take_field_by_name("next").expect("it is set"));
+            (has_more, last) = (true, Vec::new());
+        }
+        _ => {}
+    }
+
+    let mut all = output::to_json(&response);
+    let mut page = Value::from_iter(members[1..].iter().map(|field| (&field.name, all[&field.name].take())));
+    page["items"] = all[&members[0].name].take();
+    page["next_cursor"] =
+        has_more.then(|| call::cursor(&(method.name(), hex(&start.encode_to_vec()), last))).into();
+    Ok(Json(page).into_response())
+}
+
+/// Follows a path such as `registration.address`.
+fn member(item: &Proto, path: &str) -> Option<Proto> {
+    let item = item.as_message()?;
+    match path.split_once('.') {
+        Some((first, rest)) => member(item.get_field_by_name(first)?.as_ref(), rest),
+        None => Some(item.get_field_by_name(path)?.into_owned()),
+    }
+}
+
+fn sort_key(item: &Proto, key: &[&str]) -> Vec<String> {
+    let part = |path: &&str| match member(item, path).expect("the key names fields of the item") {
+        Proto::U64(number) => format!("{number:016x}"),
+        Proto::U32(number) => format!("{number:08x}"),
+        Proto::Bytes(bytes) => hex(&bytes),
+        Proto::Message(message) => hex(&message.encode_to_vec()),
+        other => other.as_str().unwrap_or_default().to_owned(),
+    };
+    key.iter().map(part).collect()
+}

@@ -1,0 +1,79 @@
+//! Converts responses to JSON.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use leasehold_admin::view::{WallClock, address, prefix_text};
+use leasehold_common::bytes::hex;
+use leasehold_proto::event::event_label;
+use leasehold_store_formats::history::{format_timestamp, text_or_hex};
+use prost_reflect::{DynamicMessage, ReflectMessage, Value as Proto};
+use serde_json::{Value, json};
+
+use super::field::{Field, Form, NEVER, fields};
+
+pub(super) fn to_json(response: &DynamicMessage) -> Value {
+    let now = response.get_field_by_name("cluster_time_ms").and_then(|now| now.as_u64());
+    Writer { clock: WallClock::new(now.unwrap_or(0), None), fields: BTreeMap::new() }.message(response)
+}
+
+struct Writer {
+    clock: WallClock,
+    /// Cached by message name, for long lists.
+    fields: BTreeMap<String, Rc<[Field]>>,
+}
+
+impl Writer {
+    fn message(&mut self, message: &DynamicMessage) -> Value {
+        let kind = message.descriptor();
+        let fields =
+            Rc::clone(self.fields.entry(kind.name().to_owned()).or_insert_with(|| fields(&kind).into()));
+        let member = |Field { name, form, proto }: &Field| {
+            let is_set = !proto.supports_presence() || message.has_field(proto);
+            (name.clone(), is_set.then(|| self.value(form, &message.get_field(proto))).flatten())
+        };
+        fields.iter().map(member).collect()
+    }
+
+    fn value(&mut self, form: &Form, value: &Proto) -> Option<Value> {
+        let time = |text: Option<String>| json!(text.as_deref().unwrap_or(NEVER));
+        Some(match (form, value) {
+            (_, Proto::List(items)) => items.iter().map(|item| self.value(form, item)).collect(),
+            (Form::Prefix, Proto::Message(prefix)) => prefix_text(&prefix.transcode_to().ok()?).into(),
+            (_, Proto::Message(message)) => self.message(message),
+            (_, Proto::Bytes(bytes)) => bytes_text(form, bytes)?.into(),
+            (Form::Enum(names), Proto::EnumNumber(number)) => {
+                json!(names.iter().find(|(known, _)| known == number)?.1)
+            }
+            (Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime, Proto::U64(0) | Proto::I64(0)) => {
+                return None;
+            }
+            (Form::UnixMillis, Proto::U64(ms)) => time(format_timestamp(*ms)),
+            (Form::UnixSeconds, Proto::I64(secs)) => {
+                time(format_timestamp(secs.unsigned_abs().saturating_mul(1000)))
+            }
+            (Form::ClusterTime, Proto::U64(ms)) => time(self.clock.text(*ms)),
+            (Form::Decimal, Proto::U64(number)) => number.to_string().into(),
+            (_, Proto::U64(number)) => json!(number),
+            (_, Proto::U32(number)) => json!(number),
+            (_, Proto::Bool(flag)) => json!(flag),
+            (Form::EventLabel, Proto::String(what)) => json!(event_label(what)),
+            _ => value.as_str()?.into(),
+        })
+    }
+}
+
+fn bytes_text(form: &Form, bytes: &[u8]) -> Option<String> {
+    Some(match form {
+        _ if bytes.is_empty() => return None,
+        Form::Address => address(bytes)?.to_string(),
+        Form::Decimal => u128::from_be_bytes(bytes.try_into().ok()?).to_string(),
+        Form::Mac => bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":"),
+        Form::RelayOption => text_or_hex(bytes),
+        Form::RemoteId => {
+            let (enterprise, id) = bytes.split_first_chunk()?;
+            format!("{}:{}", u32::from_be_bytes(*enterprise), text_or_hex(id))
+        }
+        _ => hex(bytes),
+    })
+}
