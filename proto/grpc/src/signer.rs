@@ -34,9 +34,20 @@ pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> Cert
     params
 }
 
-/// The parameters for a node's or user's certificate. With an `origin`, it is renewed automatically.
+/// The names under which HTTPS clients reach a store node whose address is `HOST:PORT`.
+#[must_use]
+pub fn hosts_of(address: &str) -> Vec<String> {
+    const LOOPBACK: [&str; 3] = ["localhost", "::1", "127.0.0.1"];
+    let Some((host, _)) = address.rsplit_once(':') else { return Vec::new() };
+    let host = host.trim_matches(['[', ']', '.']).split('%').next().unwrap_or_default();
+    if LOOPBACK.contains(&host) { LOOPBACK.map(str::to_owned).into() } else { vec![host.to_owned()] }
+}
+
+/// The parameters for a node's or user's certificate. With an `origin`, it is renewed automatically. Only store
+/// nodes get `hosts`.
 pub fn holder_params(
     identity: &Identity,
+    hosts: &[String],
     validity: [i64; 2],
     origin: Option<&Origin>,
 ) -> Result<CertificateParams, rcgen::Error> {
@@ -45,6 +56,7 @@ pub fn holder_params(
     params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
     if identity.role() == Role::Store {
         params.subject_alt_names.push(SanType::DnsName(STORE_HOST_NAME.try_into()?));
+        params.subject_alt_names.extend(CertificateParams::new(hosts)?.subject_alt_names);
     }
     if let Some(origin) = origin {
         params.subject_alt_names.push(SanType::URI(origin.to_uri().try_into()?));
@@ -132,6 +144,7 @@ impl Signer {
     pub fn sign(
         &self,
         identity: &Identity,
+        hosts: &[String],
         key: &[u8],
         origin: &Origin,
         now_unix_secs: i64,
@@ -144,7 +157,7 @@ impl Signer {
         }
         let sign = || {
             let validity = [now_unix_secs - BACKDATE_SECS, until.min(now_unix_secs + lifetime_secs)];
-            holder_params(identity, validity, Some(origin))?
+            holder_params(identity, hosts, validity, Some(origin))?
                 .signed_by(&SubjectPublicKeyInfo::from_der(key)?, &self.issuer)
         };
         let signed = sign().map_err(|error| format!("cannot create the certificate: {error}"))?;

@@ -120,7 +120,7 @@ impl CertificateAuthority {
         validity: Validity,
         out: &Path,
     ) -> Result<IssuedCert, CertsError> {
-        self.issue_files(role, name, validity, out, false)
+        self.issue_for_hosts(role, name, &[], validity, out, false)
     }
 
     /// Like [`Self::issue`], for a certificate that store nodes renew automatically.
@@ -131,13 +131,15 @@ impl CertificateAuthority {
         validity: Validity,
         out: &Path,
     ) -> Result<IssuedCert, CertsError> {
-        self.issue_files(role, name, validity, out, true)
+        self.issue_for_hosts(role, name, &[], validity, out, true)
     }
 
-    fn issue_files(
+    /// Like [`Self::issue`], with the names under which HTTPS clients reach a store node.
+    pub fn issue_for_hosts(
         &self,
         role: Role,
         name: &str,
+        hosts: &[String],
         validity: Validity,
         out: &Path,
         renews: bool,
@@ -145,7 +147,7 @@ impl CertificateAuthority {
         let identity = Identity::new(self.cluster.as_str(), role, name)?;
         let key = KeyPair::generate()?;
         let origin = renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
-        let certificate = self.sign(&identity, validity, &key, origin.as_ref())?;
+        let certificate = self.sign(&identity, hosts, validity, &key, origin.as_ref())?;
         fs::create_dir_all(out).map_err(|source| CertsError::File { path: out.to_owned(), source })?;
         let files = TlsFiles {
             ca: self.ca_file(),
@@ -161,11 +163,12 @@ impl CertificateAuthority {
     pub(super) fn sign(
         &self,
         identity: &Identity,
+        hosts: &[String],
         validity: Validity,
         key: &impl PublicKeyData,
         origin: Option<&Origin>,
     ) -> Result<Certificate, CertsError> {
-        Ok(holder_params(identity, validity.bounds(), origin)?.signed_by(key, &self.issuer)?)
+        Ok(holder_params(identity, hosts, validity.bounds(), origin)?.signed_by(key, &self.issuer)?)
     }
 
     /// Returns the contents of `signer.pem` for the store nodes, creating it if this CA has none.

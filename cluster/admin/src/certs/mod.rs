@@ -18,11 +18,13 @@ mod validity;
 #[cfg(test)]
 mod tests;
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
+use leasehold_config::address::peer_address;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::TlsFiles;
 
@@ -65,6 +67,9 @@ enum CertsAction {
         /// Node or user name (lowercase letters, digits, `-` and `.`).
         #[arg(long)]
         name: String,
+        /// Hostname or address at which HTTPS clients reach a store node; may be repeated.
+        #[arg(long, value_delimiter = ',', value_parser = parse_host)]
+        host: Vec<String>,
         /// Validity period in days.
         #[arg(long, default_value_t = DEFAULT_DAYS)]
         days: u32,
@@ -82,6 +87,9 @@ enum CertsAction {
         /// Certificate files (PEM).
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        /// Replace the hostnames and addresses in store nodes' certificates; may be repeated.
+        #[arg(long, value_delimiter = ',', value_parser = parse_host)]
+        host: Vec<String>,
         /// Validity period in days.
         #[arg(long, default_value_t = DEFAULT_DAYS)]
         days: u32,
@@ -149,9 +157,19 @@ Next, issue a certificate for each node and user:
                 dir.display(),
             )
         }
-        CertsAction::Issue { dir, role, name, days, out } => {
+        CertsAction::Issue { dir, role, name, host, days, out } => {
+            if role != Role::Store && !host.is_empty() {
+                return Err(Failure::usage("--host applies only to --role store; omit it"));
+            }
             let ca = CertificateAuthority::open(&dir)?;
-            let issued = ca.issue(role, &name, Validity::days(days)?, out.as_deref().unwrap_or(&dir))?;
+            let issued = ca.issue_for_hosts(
+                role,
+                &name,
+                &host,
+                Validity::days(days)?,
+                out.as_deref().unwrap_or(&dir),
+                false,
+            )?;
             let tls_table = tls_table(&issued.files)?;
             format!(
                 "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
@@ -165,10 +183,10 @@ Next, issue a certificate for each node and user:
                 issued.identity
             )
         }
-        CertsAction::Renew { dir, files, days } => {
+        CertsAction::Renew { dir, files, host, days } => {
             let (ca, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
             for file in files {
-                let (identity, copy_error) = ca.renew(&file, validity)?;
+                let (identity, copy_error) = ca.renew(&file, &host, validity)?;
                 output::print(format_args!("Renewed {identity} in {} for {days} days.", file.display()))?;
                 copy_error.inspect(|why| {
                     output::eprint(format_args!(
@@ -230,4 +248,16 @@ fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
         }
     }
     Ok(lines.join("\n"))
+}
+
+/// Parses a hostname or address. The result is also safe as a directory name.
+pub fn parse_host(text: &str) -> Result<String, String> {
+    let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
+    match host.parse::<IpAddr>() {
+        Ok(address) => Ok(address.to_string()),
+        Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
+            Ok(host)
+        }
+        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
+    }
 }

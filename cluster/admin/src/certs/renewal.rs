@@ -14,9 +14,15 @@ use super::validity::Validity;
 
 impl CertificateAuthority {
     /// Replaces a certificate with a new one for the same identity and key. Returns the identity and any error from
-    /// saving the CA's copy. Fails if the certificate is revoked or from another CA.
-    pub fn renew(&self, path: &Path, validity: Validity) -> Result<(Identity, Option<String>), CertsError> {
-        let CertificateInfo { identity, public_key, renews, origin, .. } =
+    /// saving the CA's copy. Fails if the certificate is revoked or from another CA. Keeps its hosts unless
+    /// `new_hosts` has any.
+    pub fn renew(
+        &self,
+        path: &Path,
+        new_hosts: &[String],
+        validity: Validity,
+    ) -> Result<(Identity, Option<String>), CertsError> {
+        let CertificateInfo { identity, public_key, renews, origin, hosts, .. } =
             certificate_info(&first_certificate(path)?)?;
         // Keep the same CA during a rotation, since not every node may trust the new one yet.
         let signer = self.signer_of(path)?;
@@ -24,7 +30,8 @@ impl CertificateAuthority {
             return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(identity) });
         }
         let key = SubjectPublicKeyInfo::from_der(&public_key)?;
-        let certificate = signer.sign(&identity, validity, &key, renews.then_some(&origin))?;
+        let hosts = if new_hosts.is_empty() { &hosts } else { new_hosts };
+        let certificate = signer.sign(&identity, hosts, validity, &key, renews.then_some(&origin))?;
         replace(path, &certificate.pem())?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok((identity, copy_error))

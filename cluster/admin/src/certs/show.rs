@@ -32,7 +32,8 @@ pub fn inspect(path: &Path) -> Result<String, CertsError> {
 fn describe_certificate(path: &Path, certificate: &CertificateDer<'_>) -> Result<String, CertsError> {
     with_parsed(path, certificate, |parsed| {
         let who = match certificate_info(certificate) {
-            Ok(facts) => facts.identity.to_string(),
+            Ok(facts) if facts.hosts.is_empty() => facts.identity.to_string(),
+            Ok(facts) => format!("{}\nhosts       {}", facts.identity, facts.hosts.join(", ")),
             Err(_) if parsed.is_ca() => format!("certificate authority ({})", parsed.subject()),
             Err(error) => format!("none: {error}"),
         };

@@ -232,7 +232,7 @@ fn a_renewed_certificate_keeps_its_key_and_is_revoked_with_the_old_one() {
     );
 
     let (_other_dir, other) = self::ca();
-    assert!(matches!(other.renew(&files.cert, expired), Err(CertsError::ForeignCa { .. })));
+    assert!(matches!(other.renew(&files.cert, &[], expired), Err(CertsError::ForeignCa { .. })));
     assert!(renew(&ca.ca_file()).is_err());
     ca.revoke(&old).unwrap();
     let second = ca.issue(Role::Store, "s", Validity::days(9).unwrap(), dir.path()).unwrap().files;
@@ -255,7 +255,7 @@ fn the_revocation_list_covers_renewals_by_the_signer() {
         let [second, third] = ["second", "third"].map(|label| {
             let cert = dir.path().join(label);
             let chain =
-                signer.sign(&old.identity, &old.public_key, &old.origin, validity::now_unix_secs(), 60);
+                signer.sign(&old.identity, &[], &old.public_key, &old.origin, validity::now_unix_secs(), 60);
             fs::write(&cert, chain.unwrap()).unwrap();
             TlsFiles { cert, ..first.clone() }
         });

@@ -53,6 +53,8 @@ pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
         return Err(invalid());
     }
     Ok(Endpoint::from(uri)
+        // Each stream has its own window. A few unread streams must not use up the connection's and stall the rest.
+        .initial_connection_window_size(1 << 30)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true))

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 /// An IPv4 address or IPv6 /64, treated as a single origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Source(IpAddr);
+pub struct Source(IpAddr);
 
 impl From<IpAddr> for Source {
     fn from(address: IpAddr) -> Self {
@@ -23,7 +23,7 @@ impl From<IpAddr> for Source {
 
 /// Handshakes in progress, oldest first.
 #[derive(Debug)]
-pub(super) struct HalfOpen<T> {
+pub struct HalfOpen<T> {
     capacity: usize,
     entries: BTreeMap<u64, (Source, T)>,
     next: u64,
@@ -31,17 +31,17 @@ pub(super) struct HalfOpen<T> {
 
 impl<T> HalfOpen<T> {
     /// `capacity` is raised to at least 1.
-    pub(super) fn new(capacity: usize) -> Self {
+    pub fn new(capacity: usize) -> Self {
         Self { capacity: capacity.max(1), entries: BTreeMap::new(), next: 0 }
     }
 
     /// The key that the next [`Self::insert`] will use.
-    pub(super) const fn next_key(&self) -> u64 {
+    pub const fn next_key(&self) -> u64 {
         self.next
     }
 
     /// Adds a handshake and returns the one evicted to make room, if any.
-    pub(super) fn insert(&mut self, source: Source, handshake: T) -> Option<T> {
+    pub fn insert(&mut self, source: Source, handshake: T) -> Option<T> {
         let evicted = if self.entries.len() >= self.capacity { self.evict() } else { None };
         self.entries.insert(self.next, (source, handshake));
         self.next = self.next.wrapping_add(1);
@@ -49,7 +49,7 @@ impl<T> HalfOpen<T> {
     }
 
     /// Removes a finished handshake, unless it was already evicted.
-    pub(super) fn remove(&mut self, key: u64) {
+    pub fn remove(&mut self, key: u64) {
         self.entries.remove(&key);
     }
 

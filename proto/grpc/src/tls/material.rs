@@ -88,7 +88,7 @@ impl Material {
         let covered = covered.into_iter().filter(|known| cas.iter().any(|ca| ca[..] == known[..]));
         let trusted = covered.filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
         let ca = root_subject(&certificates);
-        let key = load_key(files, certificates.clone(), &provider)?;
+        let key = load_key(&files.cert, &files.key, certificates.clone(), &provider)?;
         // A joining client has only the hash of the CA, so it needs the certificate too.
         let with_cas = CertifiedKey::new([&certificates[..], &cas[..]].concat(), Arc::clone(&key.key));
         let anonymous = WebPkiClientVerifier::no_client_auth();
@@ -97,6 +97,7 @@ impl Material {
         let verifier = ClientIdentityVerifier {
             chain: Arc::clone(&chain),
             cluster: facts.identity.cluster().to_owned(),
+            is_mandatory: true,
         };
         let server = server_config(b"h2", Arc::clone(&own), Arc::new(verifier), &provider)?;
         Ok(Self { facts, certificates, cas, ca, trusted, own, roots, chain, provider, server, join })
@@ -199,6 +200,17 @@ impl Material {
         Arc::clone(&self.server)
     }
 
+    /// The configuration for accepting HTTPS connections, with `key` or else this node's certificate.
+    pub(super) fn https_config(&self, key: Option<Arc<CertifiedKey>>) -> Result<Arc<ServerConfig>, TlsError> {
+        let own = key.map_or_else(|| Arc::clone(&self.own), |key| Arc::new(key.into()));
+        let verifier = ClientIdentityVerifier {
+            chain: Arc::clone(&self.chain),
+            cluster: self.identity().cluster().to_owned(),
+            is_mandatory: false,
+        };
+        server_config(b"http/1.1", own, Arc::new(verifier), &self.provider)
+    }
+
     /// The configuration for one connection to one server.
     pub(super) fn client_config(&self, expected: &ExpectedServer) -> Result<ClientConfig, TlsError> {
         let verifier = ServerIdentityVerifier {
@@ -276,17 +288,20 @@ fn load_roots(path: &Path, cas: &[CertificateDer<'static>]) -> Result<RootCertSt
 }
 
 /// Reads one or more certificates from a file.
-fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(
+    what: &'static str,
+    path: &Path,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     read_pem_items(what, path, "CERTIFICATE")
 }
 
-fn load_key(
-    files: &TlsFiles,
+pub(super) fn load_key(
+    cert: &Path,
+    path: &Path,
     certificates: Vec<CertificateDer<'static>>,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    let path = &files.key;
-    let failed = |source| TlsError::Read { what: KEY, path: path.clone(), source };
+    let failed = |source| TlsError::Read { what: KEY, path: path.to_owned(), source };
     let mut file = File::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
@@ -295,16 +310,16 @@ fn load_key(
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
         what: KEY,
-        path: path.clone(),
+        path: path.to_owned(),
         detail: explain_pem(&error, &text, "private key"),
     })?;
     // Check permissions after parsing, because they matter only if the file is a key.
     if mode & 0o007 != 0 {
-        return Err(TlsError::KeyExposed { path: path.clone(), mode });
+        return Err(TlsError::KeyExposed { path: path.to_owned(), mode });
     }
     CertifiedKey::from_der(certificates, key, provider).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
-            TlsError::KeyMismatch { key: path.clone(), cert: files.cert.clone() }
+            TlsError::KeyMismatch { key: path.to_owned(), cert: cert.to_owned() }
         }
         _ => unusable(),
     })

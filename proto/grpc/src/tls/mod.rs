@@ -3,7 +3,7 @@
 //!
 //! Both peers must present certificates for the same cluster, which are verified using only local files (RFC 7031
 //! §8). Changed files are reloaded. Revocation closes a peer's connections within seconds, but expiry closes none.
-//! Only [`join()`] works without a client certificate.
+//! Only [`join()`] and [`Https`] work without a client certificate.
 //! Plaintext is opt-in and restricted to loopback. Uses ring, with TLS 1.3 or 1.2 (RFC 8156 §10).
 
 mod connect;
@@ -11,6 +11,7 @@ mod error;
 mod established;
 mod expiry;
 mod half_open;
+mod https;
 mod join;
 mod listen;
 mod material;
@@ -28,6 +29,8 @@ mod tests;
 pub use connect::{CONNECT_TIMEOUT, Connector, channel, connector, endpoint};
 pub use error::{ConnectError, TlsError};
 pub use established::ConnectionLimits;
+pub use half_open::{HalfOpen, Source};
+pub use https::{Https, HttpsFiles};
 pub use join::{JoinCall, join};
 pub use listen::{Connection, Incoming, IncomingStats, listen, server};
 pub use material::{Material, TlsFiles};

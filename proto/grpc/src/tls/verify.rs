@@ -4,6 +4,7 @@
 //! rustls rejects. Servers are matched by identity, not host name. Verification uses only local roots and revocation
 //! lists (RFC 7031 §8).
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
@@ -17,7 +18,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::origin::{BACKDATE_SECS, CA_NAME, Origin};
-use crate::identity::{Identity, IdentityError, Role, identity_from_uris};
+use crate::identity::{Identity, IdentityError, Role, STORE_HOST_NAME, identity_from_uris};
 use crate::token::sha256;
 
 /// The identity that a client requires of its server.
@@ -71,6 +72,8 @@ pub struct CertificateInfo {
     pub renews: bool,
     /// The stated origin, or else this certificate's own serial number and time of issue.
     pub origin: Origin,
+    /// The names and addresses that HTTPS clients accept it for.
+    pub hosts: Vec<String>,
 }
 
 impl CertificateInfo {
@@ -109,11 +112,17 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
     let unreadable = |detail: String| IdentityError::Unreadable { detail };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|e| unreadable(e.to_string()))?;
     let names = certificate.subject_alternative_name().map_err(|e| unreadable(e.to_string()))?;
-    let uris =
-        names.iter().flat_map(|extension| &extension.value.general_names).filter_map(|name| match name {
-            GeneralName::URI(uri) => Some(*uri),
-            _ => None,
-        });
+    let names = names.iter().flat_map(|extension| &extension.value.general_names);
+    let hosts = names.clone().filter_map(|name| match *name {
+        GeneralName::DNSName(name) if name != STORE_HOST_NAME => Some(name.to_owned()),
+        GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
+        GeneralName::IPAddress(bytes) => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
+        _ => None,
+    });
+    let uris = names.filter_map(|name| match name {
+        GeneralName::URI(uri) => Some(*uri),
+        _ => None,
+    });
     let stated = uris.clone().find_map(Origin::from_uri);
     let own_origin = || {
         // Other CAs may not backdate. Too late a time would escape a revocation.
@@ -124,6 +133,7 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
         }
     };
     Ok(CertificateInfo {
+        hosts: hosts.collect(),
         public_key: certificate.public_key().raw.to_vec(),
         renews: stated.is_some(),
         origin: stated.unwrap_or_else(own_origin),
@@ -171,9 +181,14 @@ pub(super) fn refused(error: IdentityError) -> Error {
 pub(super) struct ClientIdentityVerifier {
     pub(super) chain: Arc<dyn ClientCertVerifier>,
     pub(super) cluster: String,
+    pub(super) is_mandatory: bool,
 }
 
 impl ClientCertVerifier for ClientIdentityVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.chain.root_hint_subjects()
     }

@@ -19,7 +19,7 @@ use super::origin::RevokedBefore;
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies one version of a file: device, inode, length, change and modification time.
-type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
+pub(super) type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
 
 /// A node's certificates, reloaded when their files change.
 #[derive(Debug)]
@@ -161,7 +161,7 @@ fn stamps(files: &TlsFiles) -> [Stamp; 4] {
         .map(|path| path.and_then(|path| stamp(path)))
 }
 
-fn stamp(path: &Path) -> Stamp {
+pub(super) fn stamp(path: &Path) -> Stamp {
     let data = std::fs::metadata(path).ok()?;
     Some((
         data.dev(),

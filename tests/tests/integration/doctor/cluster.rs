@@ -71,10 +71,10 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     let (ca, cert) = (CertificateAuthority::open(&file("certs")).unwrap(), file("certs/frontend-fe-a.pem"));
     let now = (unix_ms() / 1000).cast_signed();
     let expiring = Validity { not_before_unix_secs: now - 300 * 86_400, not_after_unix_secs: now + 9000 };
-    ca.renew(&cert, expiring).unwrap();
+    ca.renew(&cert, &[], expiring).unwrap();
     expect_finding("a certificate ends soon", ("certificates", "fe-a: the certificate expires"), outside);
     expect_finding("the same, at the node", ("certificates", "expires in 2 hours"), || inside("fe-a"));
-    ca.renew(&cert, Validity::days(30).unwrap()).unwrap();
+    ca.renew(&cert, &[], Validity::days(30).unwrap()).unwrap();
 
     admin_json(&cluster, &["frontend", "drain", "fe-b"]);
     let remedy = expect_finding("a frontend was left drained", ("frontends", "PARTNER-DOWN"), outside);

@@ -110,7 +110,7 @@ impl Credential {
         let facts = certificate_info(&old)?;
         let origin =
             facts.renews.then(|| Origin::of_key(&key.subject_public_key_info(), facts.origin.unix_secs));
-        let certificate = ca.sign(&self.identity, validity, &key, origin.as_ref())?;
+        let certificate = ca.sign(&self.identity, &facts.hosts, validity, &key, origin.as_ref())?;
         // Stage both first, so that they mismatch only between the two renames.
         let new_key = StagedFile::replacing(&self.key, &key.serialize_pem());
         let new_cert =

@@ -114,7 +114,7 @@ fn revocation_holds_under_both_cas() {
 
     ca().revoke(&anna.cert).unwrap();
     assert!(is_locked_out(&anna) && is_locked_out(&old_anna));
-    ca().renew(&old_carl.cert, Validity::days(20).unwrap()).unwrap();
+    ca().renew(&old_carl.cert, &[], Validity::days(20).unwrap()).unwrap();
     ca().revoke(&old_carl.cert).unwrap();
     assert!(is_locked_out(&old_carl) && !is_locked_out(&carl));
     assert_eq!(ca().revoke_all(Role::Admin, "dora").unwrap().1.len(), 2);
