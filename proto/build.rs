@@ -42,6 +42,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.SearchResult.record.host")
         .boxed(".leasehold.v1.SearchResult.record.registration")
         .boxed(".leasehold.v1.Command.body.credentials")
+        .boxed(".leasehold.v1.Command.body.swap_host")
         .boxed(".leasehold.v1.BatchOutcome.unseen")
         .boxed(".leasehold.v1.SessionBatch.handover")
         .bytes(encoded.iter().map(String::as_str).chain([".leasehold.v1.RaftEntry.payload"]))

@@ -8,6 +8,7 @@
 //! The futures are boxed because a crate that awaits another crate's async fn compiles it again. Here that would be
 //! all of openraft and tonic, once for the binary and once for each test.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use std::{fmt, io};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
+use leasehold_proto_grpc::forward::Authenticate;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::admin_server::AdminServer;
 use leasehold_proto_grpc::services::credentials_server::CredentialsServer;
@@ -23,7 +25,7 @@ use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServ
 use leasehold_proto_grpc::services::leases_server::LeasesServer;
 use leasehold_proto_grpc::services::members_server::MembersServer;
 use leasehold_proto_grpc::services::recovery_server::RecoveryServer;
-use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming};
+use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming, Security};
 use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_raft::rocks::DiskError;
 use leasehold_store_raft::{MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
@@ -32,30 +34,26 @@ use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tonic::body::Body;
-use tonic::codegen::http;
+use tonic::service::Routes;
 use tonic_health::ServingStatus;
-use tower::layer::util::{Identity, Stack};
-use tower::util::MapRequestLayer;
 
 use crate::bootstrap;
 use crate::config::{StartError, StoreConfig};
-use crate::dns::Updater;
 use crate::history::{History, HistoryConfig, HistoryError};
 use crate::history_tasks;
 use crate::leader::Leader;
 use crate::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
+use crate::outbox::Outbox;
 use crate::replica::search::maintain_index;
 use crate::replica::{Replica, SharedReplica, lock};
 use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
+use crate::service::authenticate::Authenticator;
 use crate::service::credentials::CredentialsService;
 use crate::service::leases::LeasesService;
 use crate::service::members::{self, MembersService};
 use crate::service::recovery::RecoveryService;
 use crate::service::session::{MESSAGE_BYTES_MAX, SessionService};
-
-type AttachPath = fn(http::Request<Body>) -> http::Request<Body>;
 
 /// The number of open files that a node needs. It may have five databases (log, state, history, a snapshot sent, one received)
 /// with 512 files each, and its connections.
@@ -91,6 +89,8 @@ pub enum StopReason {
 pub struct StoreHandle {
     node: RaftNode<Replica>,
     replica: SharedReplica,
+    cluster: String,
+    security: Security,
     address: SocketAddr,
     leading: watch::Receiver<bool>,
     node_health: watch::Receiver<NodeHealth>,
@@ -111,6 +111,7 @@ impl StoreProcess {
     async fn start_inner(config: StoreConfig) -> Result<StoreHandle, StartError> {
         let security = config.open_security()?;
         config.check_dns_keys()?;
+        let hooks = crate::hooks::open(&config.hooks)?;
         raise_file_limit();
         let listener = bind(config.listen).await?;
         let formation = bootstrap::formation(&config)?;
@@ -142,7 +143,7 @@ impl StoreProcess {
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
         let (sender, leading) = watch::channel(false);
         let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
-        let updater = Updater::new(node.clone(), commands.clone(), config.dns_keys.clone());
+        let outbox = Outbox { node: node.clone(), commands: commands.clone(), leading: leading.clone() };
         let leases = LeasesService::new(node.clone());
         let admin = Arc::new(AdminService {
             node: node.clone(),
@@ -173,9 +174,7 @@ impl StoreProcess {
         let session = FrontendSessionServer::new(session)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        let router = tls::server()
-            .layer(MapRequestLayer::new(attach_path as AttachPath))
-            .add_service(session)
+        let services = Routes::new(session)
             .add_service(CredentialsServer::new(credentials.clone()))
             .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
             .add_service(
@@ -190,12 +189,14 @@ impl StoreProcess {
             .add_service(reflection().build_v1().map_err(reflection_error)?)
             // Python's library and older tools support only this version.
             .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
-        let server = tokio::spawn(serve(router, incoming, stop.clone(), ended.clone()));
+        let authenticator = Authenticator::new(&node, &config.cluster, &security);
+        let server =
+            tokio::spawn(serve(services.prepare(), authenticator, incoming, stop.clone(), ended.clone()));
         let (health_sender, node_health) = watch::channel(NodeHealth::default());
         let (data_dir, max_write_latency) = (config.data_dir.clone(), config.timing.max_write_latency());
         let sampler = HealthSampler {
             node: node.clone(),
-            security,
+            security: security.clone(),
             data_dir,
             max_write_latency,
             history: history.clone(),
@@ -207,7 +208,8 @@ impl StoreProcess {
             tokio::spawn(leases.follow()),
             tokio::spawn(maintain_index(Arc::clone(node.replica()))),
             tokio::spawn(members::record_joins(node.clone())),
-            tokio::spawn(updater.run(leading.clone())),
+            tokio::spawn(crate::dns::run(outbox.clone(), config.dns_keys.clone())),
+            tokio::spawn(crate::hooks::run(outbox, hooks)),
             tokio::spawn(lead(leader, ended.clone())),
             tokio::spawn(restart_for_plan(recovery, ended.clone())),
             tokio::spawn(report_health(health, leading.clone())),
@@ -225,6 +227,8 @@ impl StoreProcess {
         Ok(StoreHandle {
             node,
             replica,
+            cluster: config.cluster,
+            security,
             address,
             leading,
             node_health,
@@ -292,12 +296,20 @@ fn raise_file_limit() {
 }
 
 async fn serve(
-    router: tonic::transport::server::Router<Stack<MapRequestLayer<AttachPath>, Identity>>,
+    services: Routes,
+    authenticator: Arc<Authenticator>,
     incoming: Incoming,
     stop: CancellationToken,
     ended: watch::Sender<Option<StopReason>>,
 ) {
-    let served = router.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned()).await;
+    let service = tower::service_fn(move |request| {
+        Arc::clone(&authenticator)
+            .serve(services.clone(), attach_path(request))
+            .map(Ok::<_, Infallible>)
+            .boxed()
+    });
+    let served =
+        tls::server().serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned()).await;
     if !stop.is_cancelled() {
         let detail = served.err().map_or_else(|| "the listener closed".to_owned(), |error| error.to_string());
         end(&ended, StopReason::Failed(format!("the gRPC server stopped: {detail}")));
@@ -372,6 +384,22 @@ impl StoreHandle {
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The node's certificates, with the revocations that the store has recorded.
+    #[must_use]
+    pub fn security(&self) -> &Security {
+        &self.security
+    }
+
+    /// Returns a function that checks the credentials of HTTP clients. It has its own connection to the leader.
+    #[must_use]
+    pub fn authenticate(&self) -> Authenticate {
+        let authenticator = Authenticator::new(&self.node, &self.cluster, &self.security);
+        Arc::new(move |credential| {
+            let authenticator = Arc::clone(&authenticator);
+            async move { authenticator.check(&credential).await }.boxed()
+        })
     }
 
     /// Watches whether this node is the leader and serving frontends.

@@ -42,11 +42,13 @@ pub struct Failure {
     pub kind: ExitKind,
     /// What is wrong, where, and what to do; may have several lines.
     pub message: String,
+    /// The gRPC status code, if a request to the store failed.
+    pub code: Option<i32>,
 }
 
 impl Failure {
     pub fn new(kind: ExitKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string() }
+        Self { kind, message: message.to_string(), code: None }
     }
 
     pub fn other(message: impl Display) -> Self {

@@ -1,5 +1,6 @@
 //! Progress indicators. They appear after one second, and only if standard error is a terminal.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
@@ -8,6 +9,13 @@ use crate::output;
 
 const SHOW_DELAY: Duration = Duration::from_secs(1);
 const TICK: Duration = Duration::from_millis(100);
+
+static IS_HIDDEN: AtomicBool = AtomicBool::new(false);
+
+/// For servers, whose terminal does not belong to the user who is waiting.
+pub fn hide_spinners() {
+    IS_HIDDEN.store(true, Ordering::Relaxed);
+}
 
 /// A running count, cleared on drop.
 pub struct Counter(ProgressBar);
@@ -57,7 +65,7 @@ pub async fn with_spinner<T>(label: &'static str, work: impl Future<Output = T>)
 }
 
 fn show_if_due(bar: &ProgressBar) {
-    if bar.is_hidden() && bar.elapsed() >= SHOW_DELAY {
+    if bar.is_hidden() && bar.elapsed() >= SHOW_DELAY && !IS_HIDDEN.load(Ordering::Relaxed) {
         bar.set_draw_target(ProgressDrawTarget::stderr());
     }
 }

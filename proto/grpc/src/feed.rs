@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::timeout;
-use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use crate::connections::Connections;
+use crate::forward::{OnBehalfOf, StoreChannel};
 use crate::members;
 use crate::services::leases_client::LeasesClient;
-use crate::tls::{ExpectedServer, Security, TlsError, connector, endpoint};
+use crate::tls::{Security, TlsError};
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{LeasePiece, LeaseSelection, QueryLeasesRequest, WatchLeasesRequest};
 
@@ -20,19 +21,17 @@ pub const CHUNK_INTERVAL: Duration = Duration::from_millis(500);
 const NODE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for each query chunk. Allows for the node building its index on the first query.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
-/// Flow control windows, in bytes. The connection window never fills, so a slow reader cannot block other streams.
-const STREAM_WINDOW: u32 = 1 << 19;
-const CONNECTION_WINDOW: u32 = 1 << 30;
 /// Maximum chunk size in bytes. Must fit one log entry's changes, including relay data.
 pub const CHUNK_LEN_MAX: usize = 64 << 20;
 
-type Node = (String, LeasesClient<Channel>);
+type Node = (String, LeasesClient<StoreChannel>);
 
 /// A `Leases` client for a set of store nodes.
 #[derive(Debug, Clone)]
 pub struct Feed {
     nodes: Arc<Mutex<Vec<Node>>>,
-    security: Security,
+    connections: Connections,
+    caller: OnBehalfOf,
     /// Index of the node that last responded.
     last: Arc<AtomicUsize>,
 }
@@ -45,6 +44,9 @@ pub enum FeedError {
     /// No reachable node retains changes that old.
     #[error("the store no longer has the changes since that position")]
     TooOld,
+    /// The forwarded caller's credential has expired or was revoked.
+    #[error("{0}")]
+    Unauthenticated(String),
     /// Lists each node's error. A retry may succeed.
     #[error("no store node is available: {0}")]
     Unavailable(String),
@@ -56,8 +58,23 @@ impl Feed {
     /// # Errors
     /// Fails if an address is invalid.
     pub fn new(addresses: &[String], security: &Security) -> Result<Self, TlsError> {
-        let nodes = addresses.iter().map(|address| connect(address, security)).collect::<Result<_, _>>()?;
-        Ok(Self { nodes: Arc::new(Mutex::new(nodes)), security: security.clone(), last: Arc::default() })
+        Self::over(addresses, Connections::new(security), OnBehalfOf::default())
+    }
+
+    /// Like [`Self::new`], with shared connections and for another caller.
+    pub fn over(
+        addresses: &[String],
+        connections: Connections,
+        caller: OnBehalfOf,
+    ) -> Result<Self, TlsError> {
+        let feed = Self { nodes: Arc::default(), connections, caller, last: Arc::default() };
+        let nodes = addresses.iter().map(|address| feed.connect(address)).collect::<Result<_, _>>()?;
+        Ok(Self { nodes: Arc::new(Mutex::new(nodes)), ..feed })
+    }
+
+    fn connect(&self, address: &str) -> Result<Node, TlsError> {
+        let channel = StoreChannel::new(self.connections.get(address)?, self.caller.clone());
+        Ok((address.to_owned(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
     }
 
     fn nodes(&self) -> Vec<Node> {
@@ -66,10 +83,10 @@ impl Feed {
 
     /// Adds the store nodes that this process has learned of. Returns whether any were new.
     fn add_learned(&self) -> bool {
-        let mut learned = members::addresses(&[], &self.security);
+        let mut learned = members::addresses(&[], &self.connections.security);
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         learned.retain(|address| nodes.iter().all(|(known, _)| known != address));
-        nodes.extend(learned.iter().flat_map(|address| connect(address, &self.security)));
+        nodes.extend(learned.iter().flat_map(|address| self.connect(address)));
         !learned.is_empty()
     }
 
@@ -103,7 +120,7 @@ impl Feed {
     async fn first_chunk<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
         &self,
         chunk_timeout: Duration,
-        call: impl Fn(LeasesClient<Channel>) -> F,
+        call: impl Fn(LeasesClient<StoreChannel>) -> F,
     ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
         match self.try_nodes(chunk_timeout, &call).await {
             Err(FeedError::Unavailable(_)) if self.add_learned() => {}
@@ -116,7 +133,7 @@ impl Feed {
     async fn try_nodes<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
         &self,
         chunk_timeout: Duration,
-        call: impl Fn(LeasesClient<Channel>) -> F,
+        call: impl Fn(LeasesClient<StoreChannel>) -> F,
     ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
         let (mut errors, mut is_too_old) = (Vec::new(), false);
         let (nodes, first) = (self.nodes(), self.last.load(Ordering::Relaxed));
@@ -136,6 +153,9 @@ impl Feed {
                 Err(status) if status.code() == Code::NotFound => {
                     return Err(FeedError::NotConfigured(status.message().to_owned()));
                 }
+                Err(status) if status.code() == Code::Unauthenticated => {
+                    return Err(FeedError::Unauthenticated(status.message().to_owned()));
+                }
                 Err(status) if status.code() == Code::Unimplemented => {
                     errors.push(format!("{address}: the node runs an older release; upgrade it"));
                 }
@@ -147,15 +167,6 @@ impl Feed {
         }
         Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(errors.join("; ")) })
     }
-}
-
-fn connect(address: &str, security: &Security) -> Result<Node, TlsError> {
-    let cluster = security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
-    let channel = endpoint(address)?
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .connect_with_connector_lazy(connector(security, ExpectedServer::any_store(cluster)));
-    Ok((address.to_owned(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
 }
 
 fn timed_out() -> Status {
@@ -215,7 +226,7 @@ impl Watch {
         let chunk = match chunk {
             Some(chunk) => chunk,
             None => {
-                let call = |mut node: LeasesClient<Channel>| {
+                let call = |mut node: LeasesClient<StoreChannel>| {
                     let request = self.request.clone();
                     async move { node.watch(request).await }
                 };

@@ -85,7 +85,7 @@ pub enum IdentityError {
     UnknownRole { given: String },
     #[error("invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`")]
     BadName {
-        /// `cluster name` or `node name`.
+        /// Such as `cluster name`.
         what: &'static str,
         given: String,
     },
@@ -122,7 +122,7 @@ impl Identity {
     ) -> Result<Self, IdentityError> {
         let (cluster, name) = (cluster.into(), name.into());
         check_name("cluster name", &cluster)?;
-        check_name("node name", &name)?;
+        check_name(if role.is_node() { "node name" } else { "name" }, &name)?;
         Ok(Self { cluster, role, name })
     }
 
@@ -263,7 +263,7 @@ pub fn require_role<T>(request: &Request<T>, allowed: &[Role]) -> Result<Caller,
         Some(identity) if !allowed.contains(&identity.role()) => {
             let roles: Vec<&str> = allowed.iter().map(|role| role.as_str()).collect();
             Err(Status::permission_denied(format!(
-                "permission denied for {identity}: requires a certificate with role {}",
+                "permission denied for {identity}: requires the role {}",
                 roles.join(" or ")
             )))
         }

@@ -3,8 +3,10 @@
 //! [`services`] has the generated clients and servers for the messages in `leasehold_proto::v1`. Start with [`tls`],
 //! which listens and connects, and [`identity`], which maps a certificate to a role.
 
+pub mod connections;
 pub mod feed;
 pub mod files;
+pub mod forward;
 pub mod identity;
 pub mod members;
 pub mod process;

@@ -1,4 +1,5 @@
-//! Join tokens: one word that tells a new machine where the cluster is, how to verify it, and what to present to it.
+//! Tokens as text. A join token tells a new machine where the cluster is, how to verify it, and what to present to it.
+//! An API token is only a secret.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,11 +10,14 @@ use sha2::{Digest, Sha256};
 use crate::identity::Role;
 
 const PREFIX: &str = "lh1-";
+const API_PREFIX: &str = "lha1-";
+const MISTYPED: &str =
+    "the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed";
 /// Detects a token that was truncated or mistyped.
 const CHECKSUM_LEN: usize = 4;
 const ID_LEN: usize = 5;
 
-/// The role and name only inform the client. The store enforces its own copy.
+/// A join token. The role and name only inform the client. The store enforces its own copy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     pub role: Role,
@@ -30,11 +34,31 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 
+/// Identifies a token by the hash of its secret.
+#[must_use]
+pub fn id_of(hash: &[u8; 32]) -> String {
+    HEXLOWER.encode(&hash[..ID_LEN])
+}
+
+#[must_use]
+pub fn api_token(secret: &[u8; 32]) -> String {
+    format!("{API_PREFIX}{}", BASE64URL_NOPAD.encode(secret))
+}
+
+/// Parses an API token and returns the hash of its secret.
+pub fn api_token_hash(text: &str) -> Result<[u8; 32], &'static str> {
+    let text = text.trim();
+    if text.starts_with(PREFIX) {
+        return Err("this is a join token; create an API token with `leasehold token create --api`");
+    }
+    let secret = text.strip_prefix(API_PREFIX).and_then(|rest| BASE64URL_NOPAD.decode(rest.as_bytes()).ok());
+    secret.filter(|secret| secret.len() == 32).map(|secret| sha256(&secret)).ok_or(MISTYPED)
+}
+
 impl Token {
-    /// Identifies the token without revealing its secret.
     #[must_use]
     pub fn id(&self) -> String {
-        HEXLOWER.encode(&sha256(&self.secret)[..ID_LEN])
+        id_of(&sha256(&self.secret))
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -59,9 +83,10 @@ impl FromStr for Token {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::parse(text.trim()).ok_or_else(|| {
-            "the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed".to_owned()
-        })
+        if text.trim().starts_with(API_PREFIX) {
+            return Err("this is an API token; run `leasehold token create` without --api".to_owned());
+        }
+        Self::parse(text.trim()).ok_or_else(|| MISTYPED.to_owned())
     }
 }
 
@@ -93,6 +118,11 @@ mod tests {
             let text = token.to_string();
             assert_eq!(format!("{text}\r\n").parse(), Ok(token));
             assert!((0..text.len()).all(|end| text[..end].parse::<Token>().is_err()));
+            assert!(api_token_hash(&text).unwrap_err().contains("join token"));
         }
+        let text = api_token(&[3; 32]);
+        assert_eq!(api_token_hash(&format!("{text}\r\n")), Ok(sha256(&[3; 32])));
+        assert!((0..text.len()).all(|end| api_token_hash(&text[..end]).is_err()));
+        assert!(text.parse::<Token>().unwrap_err().contains("API token"));
     }
 }

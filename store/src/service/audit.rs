@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
+use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Caller, Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tonic::codegen::http;
@@ -26,7 +27,7 @@ const RETRY_WINDOW_MS: u64 = 5000;
 #[derive(Clone)]
 struct Path(http::Uri);
 
-fn call_name(uri: &http::Uri) -> Option<&str> {
+pub(super) fn call_name(uri: &http::Uri) -> Option<&str> {
     uri.path().strip_prefix("/leasehold.v1.")
 }
 
@@ -66,6 +67,7 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
         role: identity.map(|who| who.role().to_string()).unwrap_or_default(),
         name: identity.map(|who| who.name().to_owned()).unwrap_or_default(),
         certificate: peer.and_then(|peer| peer.serial.as_deref()).unwrap_or_default().to_owned(),
+        token: request.extensions().get::<Principal>().and_then(|who| who.token.clone()).unwrap_or_default(),
         from: peer.map(|peer| peer.address.to_string()).unwrap_or_default(),
         ..Default::default()
     }
@@ -73,15 +75,17 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
 
 fn log(record: &AuditRecord) {
     let AuditRecord { call, subject, role, name, certificate, from, result, reason, .. } = record;
+    let token = (!record.token.is_empty()).then_some(record.token.as_str());
     if result == "denied" {
-        // Log reference: The caller's role does not allow the request. Issue a certificate with another role, or
-        // revoke the certificate if the caller is unknown.
+        // Log reference: The caller's role does not allow the request. Issue a certificate or token with another
+        // role, or revoke it if the caller is unknown.
         tracing::warn!(
             event = "call_denied",
             call,
             role,
             name,
             certificate,
+            token,
             from,
             "request denied: the caller's role does not allow it"
         );
@@ -93,6 +97,7 @@ fn log(record: &AuditRecord) {
             role,
             name,
             certificate,
+            token,
             from,
             result,
             reason,
@@ -147,8 +152,8 @@ impl AuditedCall {
         let (record, mut locked) = (record_of(request, subject), lock(replica));
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
-                && (&last.certificate, &last.call, &last.subject)
-                    == (&record.certificate, &record.call, &record.subject)
+                && (&last.certificate, &last.token, &last.call, &last.subject)
+                    == (&record.certificate, &record.token, &record.call, &record.subject)
         };
         let record = locked.audit_queue.repeated.take_if(is_repeat).map_or(record, |(first, _)| first);
         locked.audit_queue.in_flight.insert(record.id, (record.clone(), false));

@@ -1,8 +1,9 @@
 //! The gRPC services: `session` for frontends, `leases` for queries and watches, and `admin`, `members` and
-//! `recovery` for administrators. `credentials` issues and renews certificates.
+//! `recovery` for administrators. `credentials` issues tokens and certificates.
 
 pub(crate) mod admin;
 pub(crate) mod audit;
+pub(crate) mod authenticate;
 pub(crate) mod credentials;
 pub(crate) mod hellos;
 mod in_flight;

@@ -2,6 +2,7 @@
 
 use super::ca::TestCa;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::{Credential, Forwarded, StoreChannel};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, SecurityConfig, channel};
@@ -69,6 +70,7 @@ impl Cluster {
         let small = 4 << 20;
         StoreConfig {
             dns_keys: None,
+            hooks: Vec::new(),
             bootstrap: true,
             cluster: "berlin".into(),
             name: name.into(),
@@ -138,6 +140,12 @@ impl Cluster {
     pub(crate) fn channel(&self, node: &str, role: Role, name: &str) -> Channel {
         let expected = ExpectedServer::store("berlin", node);
         channel(&self.address(node), &self.security(role, name), expected).unwrap()
+    }
+
+    /// A channel on which a peer with the role `by` calls on behalf of `caller`.
+    pub(crate) fn forward(&self, node: &str, by: Role, caller: &Credential) -> StoreChannel {
+        let client = Forwarded { credential: caller.clone(), address: "[::1]:9".parse().unwrap() };
+        StoreChannel::new(self.channel(node, by, "gateway"), (&client).into())
     }
 
     pub(crate) fn admin_at(&self, node: &str) -> AdminClient<Channel> {

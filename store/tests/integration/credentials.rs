@@ -3,12 +3,13 @@
 use super::ca::{TestCa, write};
 use super::cluster::{Cluster, TIMEOUT, network, until};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::Credential;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::signer::{Signer, signing_request};
 use leasehold_proto_grpc::tls::{self, ExpectedServer, Material, Security, TlsFiles, certificate_info};
-use leasehold_proto_grpc::token::Token;
+use leasehold_proto_grpc::token::{Token, sha256};
 use leasehold_store::{RestoreFrom, export};
 use leasehold_store_raft::rocks::DiskLimits;
 use rcgen::KeyPair;
@@ -27,7 +28,7 @@ async fn start() -> (Cluster, String) {
     (cluster, request.signer)
 }
 
-async fn admin<T>(
+pub(crate) async fn admin<T>(
     cluster: &Cluster,
     call: impl AsyncFn(CredentialsClient<Channel>) -> Result<Response<T>, Status>,
 ) -> T {
@@ -45,6 +46,7 @@ async fn token(cluster: &Cluster, role: &str, name: &str) -> Token {
         ttl_secs: 600,
         uses: 1,
         certificate_secs: 3600,
+        api: false,
     };
     admin(cluster, async |mut store| store.create_token(request.clone()).await).await.token.parse().unwrap()
 }
@@ -81,7 +83,10 @@ fn age(files: &TlsFiles, signer: &str, secs: i64) {
     let old = certificate_info(&material.certificates()[0]).unwrap();
     let then = (unix_ms() / 1000).cast_signed() - secs;
     let signer = Signer::parse(signer, material.cas()).unwrap();
-    write(&files.cert, &signer.sign(&old.identity, &old.public_key, &old.origin, then, HOUR).unwrap());
+    write(
+        &files.cert,
+        &signer.sign(&old.identity, &old.hosts, &old.public_key, &old.origin, then, HOUR).unwrap(),
+    );
 }
 
 fn client(cluster: &Cluster, node: &str, files: &TlsFiles) -> CredentialsClient<Channel> {
@@ -140,6 +145,9 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
     let winner = &keys[results.iter().position(Result::is_ok).unwrap()];
     cluster.kill(&cluster.leader().await).await;
     let leader = cluster.leader().await;
+    let as_api_token =
+        cluster.running[&leader].authenticate()(Credential::Token(sha256(&spare.secret))).await;
+    assert_eq!(as_api_token.unwrap_err().code(), tonic::Code::Unauthenticated);
     let retried = join(&first, "", winner).await.unwrap();
     assert_eq!((retried.name.as_str(), retried.signer.as_str()), ("fe-c", ""));
     expect_refusal(&first, "fe-c", "already been used").await;

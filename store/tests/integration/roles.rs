@@ -1,8 +1,10 @@
 //! Calls every RPC with every role and compares the results with the table in the docs.
 
+use super::api_tokens;
 use super::ca::TestCa;
 use super::cluster::{Cluster, network};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::{OnBehalfOf, StoreChannel};
 use leasehold_proto_grpc::identity::Role;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -107,15 +109,19 @@ fn table() -> BTreeMap<String, Vec<Role>> {
     rows.collect()
 }
 
-/// Whether a call with an empty message passes the role check.
-async fn is_allowed(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
+fn direct(cluster: &Cluster, node: &str, role: Role) -> StoreChannel {
     // The store knows a caller of this name, so only the role decides.
     let name = match role {
         Role::Store => "s2",
         Role::Frontend => "fe-a",
         Role::Admin | Role::Operator | Role::Viewer => "somebody",
     };
-    let mut client = tonic::client::Grpc::new(cluster.channel(node, role, name));
+    StoreChannel::new(cluster.channel(node, role, name), OnBehalfOf::default())
+}
+
+/// Whether a call with an empty message passes the role check.
+async fn is_allowed(channel: StoreChannel, path: &str) -> bool {
+    let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.unwrap();
     let request = Request::new(tokio_stream::iter([Vec::new()]));
     let response = match client.streaming(request, PathAndQuery::try_from(path).unwrap(), RawCodec).await {
@@ -154,7 +160,22 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
     for (call, path) in &calls {
         for role in Role::ALL {
             let expected = table[call].contains(&role);
-            assert_eq!(is_allowed(&cluster, &leader, role, path).await, expected, "{call} as {role}");
+            assert_eq!(is_allowed(direct(&cluster, &leader, role), path).await, expected, "{call} as {role}");
+        }
+    }
+    for role in Role::READERS {
+        let (token, _) = api_tokens::create(&cluster, role).await;
+        let channel = cluster.forward(&leader, Role::Store, &token);
+        for (call, path) in &calls {
+            let is_direct_only = ["Recovery/", "Credentials/Renew", "Credentials/InstallSigner"]
+                .iter()
+                .any(|prefix| call.starts_with(prefix));
+            let expected = table[call].contains(&role) && !is_direct_only;
+            assert_eq!(is_allowed(channel.clone(), path).await, expected, "{call} with a token for {role}");
+        }
+        for by in Role::ALL {
+            let is_accepted = is_allowed(cluster.forward(&leader, by, &token), &calls["Admin/Status"]).await;
+            assert_eq!(is_accepted, by == Role::Store, "forwarded by {by}");
         }
     }
     cluster.stop().await;

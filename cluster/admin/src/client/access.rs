@@ -9,10 +9,11 @@ use std::error::Error as _;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::progress;
 use leasehold_config::PACKAGE_DIR;
+use leasehold_proto_grpc::connections::Connections;
 use leasehold_proto_grpc::feed::Feed;
+use leasehold_proto_grpc::forward::{Forwarded, OnBehalfOf, StoreChannel};
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
@@ -22,6 +23,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::election::RetryState;
+use super::error::AdminError;
 
 /// Timeout for one RPC to one node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,27 +37,6 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECTION_PAUSE: Duration = Duration::from_millis(200);
 
-/// Why a request to the store failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AdminError {
-    /// No node could be reached.
-    #[error("cannot reach any store node:\n{}", tried.join("\n"))]
-    Unreachable {
-        /// Each address with its reason.
-        tried: Vec<String>,
-    },
-    /// Some nodes responded, but none could handle the request.
-    #[error("the store is unavailable:\n{}", tried.join("\n"))]
-    Unavailable {
-        /// Each address with its reason.
-        tried: Vec<String>,
-    },
-    #[error("refused by {address}: {message}")]
-    Refused { address: String, message: String },
-    #[error("{message}")]
-    NotFound { message: String },
-}
-
 /// In bytes. A configuration can be 8 MiB, and a range list larger.
 const RESPONSE_LEN_MAX: usize = 64 << 20;
 
@@ -68,11 +49,14 @@ pub struct StoreAccess {
     unreachable: Arc<Mutex<BTreeMap<String, String>>>,
     /// The last node that responded, if this client is sticky.
     last: Option<Arc<Mutex<Option<Connection>>>>,
-    /// Whether calls retry during an election and show a spinner.
-    is_interactive: bool,
+    waits_for_election: bool,
     /// Until this time, calls are also retried if the nodes seem to be starting.
     start_deadline: Option<Instant>,
     uses_learned_members: bool,
+    /// Set if this client serves HTTP requests.
+    shared: Option<Connections>,
+    shared_by_streams: Option<Connections>,
+    caller: OnBehalfOf,
 }
 
 type Connection = (String, Channel);
@@ -86,15 +70,23 @@ impl StoreAccess {
             security,
             unreachable: Arc::default(),
             last: None,
-            is_interactive: false,
+            waits_for_election: false,
             start_deadline: None,
             uses_learned_members: false,
+            shared: None,
+            shared_by_streams: None,
+            caller: OnBehalfOf::default(),
         }
     }
 
     /// Enables retries during elections, for callers without their own retry loop.
     pub(super) fn interactive(self) -> Self {
-        Self { is_interactive: true, ..self }
+        Self { waits_for_election: true, ..self }
+    }
+
+    /// Whether this client belongs to a command, which may print.
+    pub(crate) fn is_interactive(&self) -> bool {
+        self.waits_for_election && self.shared.is_none()
     }
 
     /// Allows for a store that was started just before this command.
@@ -114,9 +106,31 @@ impl StoreAccess {
         Self { last: Some(Arc::default()), ..self.clone() }
     }
 
+    /// Returns a client for a process that serves HTTP requests, which from now on shows no spinners. Its clones
+    /// share one connection per node, and retry during elections.
+    #[must_use]
+    pub fn shared(self) -> Self {
+        progress::hide_spinners();
+        let connections = || Some(Connections::new(&self.security));
+        Self { shared: connections(), shared_by_streams: connections(), ..self.interactive() }
+    }
+
+    /// Returns a client for long-lived calls, which would otherwise use up a shared connection's concurrent calls.
+    #[must_use]
+    pub fn for_streams(&self) -> Self {
+        Self { shared: self.shared_by_streams.clone(), last: None, ..self.clone() }
+    }
+
+    /// Returns a client whose calls are authorised and audited as `client`'s. Requires a store node's certificate.
+    #[must_use]
+    pub fn on_behalf_of(&self, client: &Forwarded) -> Self {
+        Self { caller: client.into(), unreachable: Arc::default(), ..self.clone() }
+    }
+
     /// Returns a `Leases` service client for the same nodes. Requires a tokio runtime.
     pub fn feed(&self) -> Result<Feed, TlsError> {
-        Feed::new(&self.addresses, &self.security)
+        let connections = self.shared.clone().unwrap_or_else(|| Connections::new(&self.security));
+        Feed::over(&self.addresses, connections, self.caller.clone())
     }
 
     pub fn addresses(&self) -> &[String] {
@@ -148,13 +162,18 @@ impl StoreAccess {
     }
 
     fn client(&self, address: &str) -> Result<Channel, String> {
-        channel(address, &self.security, self.expected_server()).map_err(|error| error.to_string())
+        let channel = match &self.shared {
+            Some(connections) => connections.get(address),
+            None => channel(address, &self.security, self.expected_server()),
+        };
+        channel.map_err(|error| error.to_string())
     }
 
     /// Returns a client that also tries these nodes.
     pub(crate) fn with_nodes(&self, more: impl Iterator<Item = String>) -> Self {
         let more = more.filter(|address| !self.addresses.contains(address));
-        Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone())
+        let access = Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone());
+        Self { shared: self.shared.clone(), caller: self.caller.clone(), ..access }
     }
 
     /// The configured addresses found unreachable so far, with their errors.
@@ -194,16 +213,16 @@ impl StoreAccess {
     /// Sends an RPC to the first node that can handle it. Fails if none can, or if one refuses.
     pub async fn call<T>(
         &self,
-        rpc: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+        rpc: impl AsyncFn(AdminClient<StoreChannel>) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
         let admin = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_LEN_MAX);
         self.call_on(async |channel| rpc(admin(channel)).await).await
     }
 
     /// Like [`StoreAccess::call`], for any of the store's services.
-    pub(crate) async fn call_on<T>(
+    pub async fn call_on<T>(
         &self,
-        rpc: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+        rpc: impl AsyncFn(StoreChannel) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
         let start = Instant::now();
         // Boxed, because a command's future may contain many calls.
@@ -211,7 +230,7 @@ impl StoreAccess {
             loop {
                 let mut retry = RetryState::default();
                 let response = self.try_nodes(&rpc, &mut retry).await;
-                let may_wait = self.is_interactive && start.elapsed() < ELECTION_TIMEOUT;
+                let may_wait = self.waits_for_election && start.elapsed() < ELECTION_TIMEOUT;
                 let is_early = self.start_deadline.is_some_and(|deadline| Instant::now() < deadline);
                 let should_wait = may_wait && retry.should_retry() || is_early && retry.may_be_starting();
                 if response.is_ok() || !should_wait {
@@ -223,7 +242,7 @@ impl StoreAccess {
             }
         });
         // Users of a sticky client show their own progress.
-        if self.is_interactive && self.last.is_none() {
+        if self.is_interactive() && self.last.is_none() {
             progress::with_spinner("waiting for the store", rounds).await
         } else {
             rounds.await
@@ -233,14 +252,14 @@ impl StoreAccess {
     /// Tries each node once, following redirects.
     async fn try_nodes<T>(
         &self,
-        rpc: &impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+        rpc: &impl AsyncFn(StoreChannel) -> Result<Response<T>, Status>,
         retry: &mut RetryState,
     ) -> Result<T, AdminError> {
         // Each address, with the node that redirected to it, if any.
         let mut next: VecDeque<(String, Option<String>)> =
             self.known_addresses().into_iter().map(|address| (address, None)).collect();
         let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut connected = last().and_then(|mut last| last.take()).map(|(address, client)| {
+        let mut connected = last().and_then(|last| last.clone()).map(|(address, client)| {
             next.push_front((address, None));
             client
         });
@@ -260,7 +279,8 @@ impl StoreAccess {
                     continue;
                 }
             };
-            let status = match tokio::time::timeout(CALL_TIMEOUT, rpc(client.clone())).await {
+            let call = rpc(StoreChannel::new(client.clone(), self.caller.clone()));
+            let status = match tokio::time::timeout(CALL_TIMEOUT, call).await {
                 Ok(Ok(response)) => {
                     if let Some(mut last) = last() {
                         *last = Some((address, client));
@@ -273,6 +293,10 @@ impl StoreAccess {
                 }
             };
             let leader = leader_of(&status);
+            let should_move_on = leader.is_some() || is_transient(status.code());
+            if let Some(mut last) = last() {
+                last.take_if(|(known, _)| should_move_on && *known == address);
+            }
             if leader.is_some() {
                 retry.record_redirect();
             } else {
@@ -285,7 +309,7 @@ impl StoreAccess {
                     any_reached = true;
                     next.push_front((leader, Some(address)));
                 }
-                _ if is_transient(status.code()) => {
+                _ if should_move_on => {
                     // Only locally generated statuses have a source.
                     let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
                     if is_unreachable {
@@ -294,28 +318,34 @@ impl StoreAccess {
                     any_reached |= !is_unreachable;
                     tried.push(format!("{label}: {}", status.message()));
                 }
-                _ if status.code() == Code::NotFound => {
-                    return Err(AdminError::NotFound { message: status.message().to_owned() });
-                }
-                _ if status.code() == Code::PermissionDenied => {
-                    let message = format!(
-                        "{}\nSelect another profile with -c FILE or --context NAME, or run the command as root \
-                         on the machine that has {PACKAGE_DIR}/admin.toml.",
-                        status.message()
-                    );
-                    return Err(AdminError::Refused { address, message });
-                }
-                _ if status.code() == Code::Unimplemented => {
-                    let message =
-                        "the node runs an older release that does not support this request; upgrade it \
-                         first"
-                            .to_owned();
-                    return Err(AdminError::Refused { address, message });
-                }
-                _ => return Err(AdminError::Refused { address, message: status.message().to_owned() }),
+                _ => return Err(self.refusal(&address, &status)),
             }
         }
-        Err(if any_reached { AdminError::Unavailable { tried } } else { AdminError::Unreachable { tried } })
+        let is_outcome_unknown = retry.must_not_retry;
+        Err(if any_reached {
+            AdminError::Unavailable { tried, is_outcome_unknown }
+        } else {
+            AdminError::Unreachable { tried, is_outcome_unknown }
+        })
+    }
+
+    fn refusal(&self, address: &str, status: &Status) -> AdminError {
+        let (code, why) = (status.code(), status.message());
+        let message = match code {
+            Code::NotFound => return AdminError::NotFound { message: why.to_owned() },
+            Code::Unimplemented => format!(
+                "refused by {address}: the node runs an older release that does not support this request; \
+                 upgrade it first"
+            ),
+            // An HTTP client chose neither the node nor a profile.
+            _ if self.shared.is_some() => why.to_owned(),
+            Code::PermissionDenied => format!(
+                "refused by {address}: {why}\nSelect another profile with -c FILE or --context NAME, or run \
+                 the command as root on the machine that has {PACKAGE_DIR}/admin.toml."
+            ),
+            _ => format!("refused by {address}: {why}"),
+        };
+        AdminError::Refused { message, code }
     }
 }
 
@@ -334,15 +364,4 @@ fn leader_of(status: &Status) -> Option<String> {
     }
     let leader = status.metadata().get(LEADER_METADATA)?.to_str().ok()?;
     (!leader.is_empty()).then(|| leader.to_owned())
-}
-
-impl From<AdminError> for Failure {
-    fn from(error: AdminError) -> Self {
-        let kind = match &error {
-            AdminError::Unreachable { .. } | AdminError::Unavailable { .. } => ExitKind::Unreachable,
-            AdminError::Refused { .. } => ExitKind::Refused,
-            AdminError::NotFound { .. } => ExitKind::Other,
-        };
-        Self::new(kind, error)
-    }
 }

@@ -14,7 +14,8 @@ pub(super) struct RetryState {
     /// A node is not listening, or cannot serve requests yet.
     not_ready: bool,
     handshake_failed: bool,
-    must_not_retry: bool,
+    /// The request was refused, or may have taken effect.
+    pub(super) must_not_retry: bool,
 }
 
 impl RetryState {

@@ -13,7 +13,8 @@ use leasehold_common::{output, progress, runtime};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::recovery_client::RecoveryClient;
 
-use super::access::{AdminError, StoreAccess};
+use super::access::StoreAccess;
+use super::error::AdminError;
 
 /// How long to wait for nodes that are still starting.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -126,7 +127,7 @@ async fn inspect_until(
             match node.call_on(async |to| RecoveryClient::new(to).inspect(v1::InspectRequest {}).await).await
             {
                 Ok(response) => found.push(response),
-                Err(AdminError::Unreachable { tried } | AdminError::Unavailable { tried }) => {
+                Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
                     lines.extend(tried)
                 }
                 Err(error) => return Err(error.into()),

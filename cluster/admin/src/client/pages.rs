@@ -4,7 +4,8 @@ use leasehold_proto::v1;
 use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::{Code, Response};
 
-use super::access::{AdminError, StoreAccess};
+use super::access::StoreAccess;
+use super::error::AdminError;
 
 const PAGE_SIZE: u32 = 5000;
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use leasehold_common::exit::Failure;
 use leasehold_common::progress::Spinner;
 
-use super::access::AdminError;
+use super::error::AdminError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An election takes a second, and longer where disks are slow.

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::StoreChannel;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use tokio::time::timeout;
-use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
-use super::access::{AdminError, StoreAccess};
+use super::access::StoreAccess;
+use super::error::AdminError;
 
 /// Nodes send a chunk twice a second. After this long without one, the watch reconnects.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,7 +24,7 @@ pub trait Chunk: Sized {
 
     /// Opens the stream.
     fn watch(
-        store: AdminClient<Channel>,
+        store: AdminClient<StoreChannel>,
         after: Option<Self::Position>,
     ) -> impl Future<Output = Result<Response<Streaming<Self>>, Status>>;
 }
@@ -36,7 +37,7 @@ impl Chunk for v1::EventPiece {
     }
 
     async fn watch(
-        mut store: AdminClient<Channel>,
+        mut store: AdminClient<StoreChannel>,
         after: Option<Self::Position>,
     ) -> Result<Response<Streaming<Self>>, Status> {
         store.watch_events(v1::WatchEventsRequest { after }).await
@@ -51,7 +52,7 @@ impl Chunk for v1::PoolPiece {
     }
 
     async fn watch(
-        mut store: AdminClient<Channel>,
+        mut store: AdminClient<StoreChannel>,
         after: Option<Self::Position>,
     ) -> Result<Response<Streaming<Self>>, Status> {
         store.watch_pools(v1::WatchPoolsRequest { after }).await

@@ -1,4 +1,4 @@
-//! `leasehold audit`: who changed what, from where, and with which certificate.
+//! `leasehold audit`: who changed what, from where, and with which certificate or token.
 
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
@@ -23,6 +23,7 @@ struct AuditView {
     role: Option<String>,
     name: Option<String>,
     certificate: Option<String>,
+    token: Option<String>,
     from: String,
     result: String,
     reason: Option<String>,
@@ -38,6 +39,7 @@ fn view(info: v1::AuditInfo) -> AuditView {
         role: non_empty(&record.role),
         name: non_empty(&record.name),
         certificate: non_empty(&record.certificate),
+        token: non_empty(&record.token),
         result: non_empty(&record.result).unwrap_or_else(|| "unknown".to_owned()),
         reason: non_empty(&record.reason),
         call: record.call,
@@ -53,13 +55,14 @@ fn format_table(views: &[AuditView]) -> String {
         // The last bytes of the serial number are enough to identify a certificate.
         let serial =
             view.certificate.as_ref().map(|all| all.get(all.len().saturating_sub(11)..).unwrap_or(all));
+        let token = view.token.as_ref().map(|id| format!("token {id}"));
         let reason = view.reason.as_ref().map(|reason| format!(": {}", sanitize(reason)));
         rows.add_row([
             view.number.to_string(),
             datetime::text(view.unix_ms),
             or_dash(who.as_ref()),
             view.from.clone(),
-            serial.map_or_else(|| "-".to_owned(), |end| format!("..{end}")),
+            or_dash(serial.map(|end| format!("..{end}")).or(token).as_ref()),
             view.call.clone(),
             sanitize(&or_dash(view.subject.as_ref())),
             view.result.clone() + &reason.unwrap_or_default(),

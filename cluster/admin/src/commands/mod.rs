@@ -3,28 +3,29 @@
 //! To add one, write its module (`ranges` is a small example), then add a variant to `Action` and an arm to
 //! `execute`. If it only reads, also list it in `Action::kind`.
 
-mod audit;
+pub mod audit;
 pub(crate) mod backup;
 mod check;
-mod conflicts;
+pub mod conflicts;
 pub mod events;
 pub mod find;
-mod follow;
-mod frontend;
+pub mod follow;
+pub mod frontend;
 pub mod frontends;
 pub mod history;
+pub mod hooks;
 pub mod hosts;
 pub mod lease;
-mod leases;
-mod names;
+pub mod leases;
+pub mod names;
 pub mod network;
 pub mod nodes;
 pub mod pools;
 pub mod ranges;
-mod reconfigure;
+pub mod reconfigure;
 pub mod registrations;
 pub mod status;
-mod token;
+pub mod token;
 pub mod trace;
 
 use std::net::Ipv6Addr;
@@ -104,6 +105,8 @@ pub(crate) enum Action {
     /// The AAAA and PTR columns show the status of each update: `done`, `waiting`, `refused` by the DNS
     /// server, or `taken` if the name is already in use.
     Names(names::NamesCommand),
+    /// List lease hooks and the state of their queues.
+    Hooks(hooks::HooksCommand),
     /// List ranges and the frontends that own them.
     ///
     /// A range is a part of a pool that the store grants to one frontend, which then assigns leases from it.
@@ -187,8 +190,8 @@ pub(crate) enum Action {
     Follow(follow::FollowTarget),
     /// Show the audit log.
     ///
-    /// Each record shows who requested a change or a backup, from which address, with which certificate, and
-    /// the result. The store keeps the last 100,000 records. Requires the admin role.
+    /// Each record shows who requested a change or a backup, from which address, with which certificate or
+    /// token, and the result. The store keeps the last 100,000 records. Requires the admin role.
     Audit {
         /// Show only records numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
@@ -214,7 +217,7 @@ pub(crate) enum Action {
     /// Apply, show, compare or roll back the network configuration.
     #[command(subcommand)]
     Network(NetworkAction),
-    /// Create, list or revoke tokens for `leasehold join`.
+    /// Create, list or revoke tokens for `leasehold join` and the HTTP API.
     #[command(subcommand)]
     Token(token::TokenAction),
 }
@@ -235,6 +238,7 @@ impl Action {
             | Self::Network(NetworkAction::History) => CommandKind::List,
             Self::Hosts(hosts) => hosts.kind(),
             Self::Names(names) if names.is_list() => CommandKind::List,
+            Self::Hooks(hooks) if hooks.is_list() => CommandKind::List,
             Self::History(_) | Self::Follow(_) => CommandKind::Stream,
             Self::Status { check: false }
             | Self::Find(_)
@@ -287,6 +291,7 @@ pub(crate) async fn execute(
         Action::Hosts(hosts) => hosts::run(global, &access.sticky(), hosts).await,
         Action::Token(action) => token::run(global, access, action).await,
         Action::Names(names) => names::run(global, &access.sticky(), names).await,
+        Action::Hooks(hooks) => hooks::run(global, access, hooks).await,
         Action::Network(action) => network::run(global, access, action).await,
     }
 }

@@ -1,4 +1,4 @@
-//! `leasehold token`: creates, lists and revokes join tokens.
+//! `leasehold token`: creates, lists and revokes join tokens and API tokens.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use leasehold_config::{format_duration, parse_duration};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::token::Token;
+use leasehold_proto_grpc::token::{Token, api_token_hash, id_of};
 use leasehold_store_formats::history::format_timestamp;
 use serde::Serialize;
 
@@ -21,19 +21,22 @@ use crate::view::non_empty;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenAction {
-    /// Create a token for `leasehold join`.
+    /// Create a token for `leasehold join`, or with --api for the HTTP API and the console.
     ///
-    /// Prints the token on one line. Keep it secret: anyone who has it can obtain a certificate with its role.
+    /// Prints the token on one line. Keep it secret: anyone who has it can act with its role.
     Create {
+        /// Create an API token. Requires --name, and the role admin, operator or viewer.
+        #[arg(long, requires = "name", conflicts_with_all = ["uses", "cert_lifetime"])]
+        api: bool,
         /// Role: store, frontend, admin, operator or viewer.
         #[arg(long)]
         role: Role,
-        /// Name to grant; joining revokes its earlier certificates [default: any unused name].
+        /// Name of the API token, or name to join as, which revokes its earlier certificates [default: any unused name].
         #[arg(long)]
         name: Option<String>,
-        /// How long the token is valid.
-        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_secs)]
-        ttl: u32,
+        /// How long the token is valid [default: 1h, or 90d with --api].
+        #[arg(long, value_name = "DURATION", value_parser = parse_secs)]
+        ttl: Option<u32>,
         /// Number of nodes or users that can join with the token.
         #[arg(long, value_name = "N", default_value_t = 1)]
         uses: u32,
@@ -45,7 +48,8 @@ pub(crate) enum TokenAction {
     List,
     /// Revoke a token.
     ///
-    /// Certificates that were issued with it remain valid; see `leasehold certs revoke`.
+    /// This ends an API token's console sessions. Certificates that were issued with a join token remain valid;
+    /// see `leasehold certs revoke`.
     Revoke {
         /// Token ID, or the token itself.
         #[arg(value_parser = parse_id)]
@@ -64,15 +68,17 @@ fn parse_id(text: &str) -> Result<String, &'static str> {
     }
     text.parse::<Token>()
         .map(|token| token.id())
+        .or_else(|_| api_token_hash(text).map(|hash| id_of(&hash)))
         .map_err(|_| "expected an ID from `leasehold token list`, or a whole token")
 }
 
 /// The JSON form, whose field names are stable.
 #[derive(Serialize)]
-struct TokenView {
+pub struct TokenView {
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
     id: String,
+    api: bool,
     role: String,
     name: Option<String>,
     expires: Option<String>,
@@ -82,12 +88,13 @@ struct TokenView {
     created_by: String,
 }
 
-fn view(info: v1::TokenInfo) -> TokenView {
+pub fn view(info: v1::TokenInfo) -> TokenView {
     let expires_unix_ms = info.expires_unix_secs.unsigned_abs().saturating_mul(1000);
     TokenView {
         token: None,
         name: non_empty(&info.name),
         id: info.id,
+        api: info.api,
         role: info.role,
         expires: format_timestamp(expires_unix_ms),
         expires_unix_ms,
@@ -98,15 +105,18 @@ fn view(info: v1::TokenInfo) -> TokenView {
 }
 
 fn format_table(views: &[TokenView]) -> String {
-    let mut rows = table(["id", "role", "name", "expires", "uses left", "cert lifetime", "created by"]);
+    let mut rows =
+        table(["id", "kind", "role", "name", "expires", "uses left", "cert lifetime", "created by"]);
     for view in views {
+        let if_join = |text: String| if view.api { "-".to_owned() } else { text };
         rows.add_row([
             view.id.clone(),
+            if view.api { "api" } else { "join" }.to_owned(),
             view.role.clone(),
             or_dash(view.name.as_ref()),
             datetime::text(view.expires_unix_ms),
-            view.uses_left.to_string(),
-            format_duration(Duration::from_secs(view.cert_lifetime_secs)),
+            if_join(view.uses_left.to_string()),
+            if_join(format_duration(Duration::from_secs(view.cert_lifetime_secs))),
             view.created_by.clone(),
         ]);
     }
@@ -119,13 +129,16 @@ pub(super) async fn run(
     action: &TokenAction,
 ) -> Result<String, Failure> {
     match action {
-        TokenAction::Create { role, name, ttl, uses, cert_lifetime } => {
+        TokenAction::Create { api, role, name, ttl, uses, cert_lifetime } => {
+            let (default_ttl, uses, certificate_secs) =
+                if *api { (90 * 86_400, 0, 0) } else { (3600, *uses, *cert_lifetime) };
             let request = v1::CreateTokenRequest {
                 role: role.to_string(),
                 name: name.clone().unwrap_or_default(),
-                ttl_secs: *ttl,
-                uses: *uses,
-                certificate_secs: *cert_lifetime,
+                ttl_secs: ttl.unwrap_or(default_ttl),
+                uses,
+                certificate_secs,
+                api: *api,
             };
             let v1::CreateTokenAnswer { token, info, note } = access
                 .call_on(async |node| CredentialsClient::new(node).create_token(request.clone()).await)

@@ -221,6 +221,7 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
         }
     };
     lines.push(format!("Lost: {lost}"));
+    lines.push("Any API tokens and join tokens must be created again.".to_owned());
     if !missing.is_empty() {
         lines.push(format!(
             "Also lost: any leases known only to {}. If a frontend is merely disconnected, reconnect it without \

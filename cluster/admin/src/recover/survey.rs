@@ -7,9 +7,8 @@ use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::recovery_client::RecoveryClient;
 use leasehold_proto_grpc::tls::channel;
-use tonic::transport::Channel;
 
-use crate::client::{AdminError, StoreAccess};
+use crate::client::{AdminError, StoreAccess, StoreChannel};
 
 /// Frontends contact a node within two seconds of its start or election.
 const QUIET_PERIOD: Duration = Duration::from_secs(4);
@@ -40,9 +39,9 @@ impl Node {
     }
 
     /// A client without a call timeout, because an export can be large.
-    pub(super) fn client(&self, access: &StoreAccess) -> Result<RecoveryClient<Channel>, Failure> {
+    pub(super) fn client(&self, access: &StoreAccess) -> Result<RecoveryClient<StoreChannel>, Failure> {
         channel(&self.address, access.security(), access.expected_server())
-            .map(recovery)
+            .map(|channel| recovery(StoreChannel::new(channel, Default::default())))
             .map_err(Failure::other)
     }
 
@@ -82,7 +81,7 @@ impl Node {
     }
 }
 
-fn recovery(channel: Channel) -> RecoveryClient<Channel> {
+fn recovery(channel: StoreChannel) -> RecoveryClient<StoreChannel> {
     // The Hellos of many frontends can exceed the default.
     RecoveryClient::new(channel).max_decoding_message_size(64 << 20)
 }
@@ -127,7 +126,7 @@ impl Survey {
                      frontends running. Then run this command again."
                         .to_owned(),
                 );
-                return Err(AdminError::Unreachable { tried }.into());
+                return Err(AdminError::Unreachable { tried, is_outcome_unknown: false }.into());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -144,7 +143,7 @@ impl Survey {
             match Node::inspect(access, &address).await {
                 Ok(node) if survey.node(&node.info.name).is_some() => {}
                 Ok(node) => survey.nodes.push(node),
-                Err(AdminError::Unreachable { tried } | AdminError::Unavailable { tried }) => {
+                Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
                     errors.insert(address.clone(), tried.concat().replacen(&format!("  {address}: "), "", 1));
                 }
                 Err(refused) => return Err(refused.into()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold_proto::v1::{self, change_credentials::Change};
 use leasehold_proto_grpc::identity::{Identity, Role};
-use leasehold_proto_grpc::signer::requested_key;
+use leasehold_proto_grpc::signer::{hosts_of, requested_key};
 use leasehold_proto_grpc::tls::{JoinCall, Origin};
 use leasehold_proto_grpc::token::sha256;
 use leasehold_store_core::machine::CredentialRefusal;
@@ -108,7 +108,7 @@ impl CredentialsService {
         }
         let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
             signer
-                .sign(identity, key, &origin, unix_secs(), lifetime_secs)
+                .sign(identity, &hosts_of(&request.address), key, &origin, unix_secs(), lifetime_secs)
                 .map_err(Status::failed_precondition)
         };
         Ok(v1::Joined {

@@ -2,6 +2,7 @@
 //!
 //! Tokens and revocations are replicated, so they need the leader. Renewal needs only this node's signer.
 
+mod api_tokens;
 mod join;
 mod renewal;
 mod tokens;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 use leasehold_proto::v1::{self, change_credentials::Change};
 use leasehold_proto_grpc::files;
+use leasehold_proto_grpc::forward::Principal;
 use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::credentials_server::Credentials;
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
@@ -22,7 +24,7 @@ use tonic::{Request, Response, Status};
 
 use super::admin::AdminService;
 use super::audit::{AuditedCall, authorize};
-use crate::clock;
+use super::authenticate::{find_token, unix_secs};
 use crate::replica::lock;
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -43,9 +45,19 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::CreateTokenAnswer> {
         let args = request.get_ref();
         let mut call = self.audited(&request, format!("{} {}", args.role, args.name).trim_end())?;
-        let result = self.create(args, &call.record.name).await;
+        let result = if principal(&request).is_some_and(|caller| caller.session.is_some()) {
+            // The new token would outlast the session.
+            Err(Status::permission_denied(
+                "a console session cannot create tokens: use an API token or a certificate",
+            ))
+        } else if args.api {
+            self.create_api_token(args, &call.record.name).await
+        } else {
+            self.create(args, &call.record.name).await
+        };
         if let Ok(v1::CreateTokenAnswer { info: Some(info), .. }) = &result {
-            call.record.subject = format!("token {} for {}", info.id, call.record.subject);
+            let kind = if info.api { "API token" } else { "token" };
+            call.record.subject = format!("{kind} {} for {}", info.id, call.record.subject);
         }
         call.end(result)
     }
@@ -54,7 +66,8 @@ impl Credentials for CredentialsService {
         authorize(&self.admin.replica, &request, ADMIN, "")?;
         self.admin.ensure_current(request.get_ref().stale).await?;
         let (replica, now) = (lock(&self.admin.replica), unix_secs());
-        let tokens = replica.machine.tokens().iter().filter_map(|row| row.info.clone());
+        let tokens = replica.machine.tokens().iter().filter(|row| row.parent.is_empty());
+        let tokens = tokens.filter_map(|row| row.info.clone());
         let tokens = tokens.filter(|token| now < token.expires_unix_secs).collect();
         Ok(Response::new(v1::ListTokensAnswer { tokens }))
     }
@@ -64,8 +77,38 @@ impl Credentials for CredentialsService {
         request: Request<v1::RevokeTokenRequest>,
     ) -> RpcResult<v1::RevokeTokenAnswer> {
         let id = &request.get_ref().id;
-        let call = self.audited(&request, &format!("token {id}"))?;
+        // Keeps a secret that was passed by mistake out of the audit log.
+        let shown = if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { id } else { "(invalid ID)" };
+        let call = self.audited(&request, &format!("token {shown}"))?;
         call.end(self.delete(id).await)
+    }
+
+    async fn create_session(
+        &self,
+        request: Request<v1::CreateSessionRequest>,
+    ) -> RpcResult<v1::CreateTokenAnswer> {
+        require_role(&request, &Role::READERS)?;
+        self.log_in(principal(&request), request.get_ref().ttl_secs).await.map(Response::new)
+    }
+
+    async fn delete_session(
+        &self,
+        request: Request<v1::DeleteSessionRequest>,
+    ) -> RpcResult<v1::RevokeTokenAnswer> {
+        require_role(&request, &Role::READERS)?;
+        if let Some(id) = principal(&request).and_then(|caller| caller.session.as_ref()) {
+            self.delete(id).await?;
+        }
+        Ok(Response::new(v1::RevokeTokenAnswer {}))
+    }
+
+    async fn check_token(&self, request: Request<v1::CheckTokenRequest>) -> RpcResult<v1::CheckTokenAnswer> {
+        require_role(&request, &[Role::Store])?;
+        // Anyone can cause this call, so an established leader answers without a round of heartbeats.
+        let is_leading = lock(&self.admin.replica).clock.is_some();
+        self.admin.ensure_current(is_leading).await?;
+        let found = find_token(&lock(&self.admin.replica), &request.get_ref().hash);
+        found.map(Response::new).map_err(|status| Status::not_found(status.message()))
     }
 
     async fn revoke_certificates(
@@ -74,7 +117,7 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::RevokeCertificatesAnswer> {
         let args = request.get_ref();
         let call = self.audited(&request, &format!("{} {}", args.role, args.name))?;
-        call.end(self.revoke(args, call.caller.identity()).await)
+        call.end(self.revoke(args, call.caller.identity().filter(|_| call.record.token.is_empty())).await)
     }
 
     async fn renew(&self, request: Request<v1::RenewRequest>) -> RpcResult<v1::RenewAnswer> {
@@ -210,12 +253,19 @@ impl CredentialsService {
                 names.extend(machine.configured_frontends());
             }
             Role::Admin | Role::Operator | Role::Viewer => {
-                let calls = machine.audit_after(0).filter(|(_, call)| call.role == role.as_str());
+                let calls = machine
+                    .audit_after(0)
+                    .filter(|(_, call)| call.role == role.as_str() && call.token.is_empty());
                 names.extend(calls.map(|(_, call)| call.name.clone()));
             }
         }
         names
     }
+}
+
+/// The HTTP client, if the call was forwarded.
+fn principal<T>(request: &Request<T>) -> Option<&Principal> {
+    request.extensions().get()
 }
 
 /// Reads a PEM file without any key that an operator has bundled with it.
@@ -237,10 +287,6 @@ async fn save(path: PathBuf, text: String) -> Result<(), Status> {
         })
     };
     tokio::task::spawn_blocking(write).await.map_err(|error| Status::internal(error.to_string()))?
-}
-
-fn unix_secs() -> i64 {
-    (clock::unix_ms() / 1000).cast_signed()
 }
 
 fn invalid(why: impl ToString) -> Status {

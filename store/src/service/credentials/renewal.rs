@@ -78,8 +78,14 @@ impl CredentialsService {
             return Err(Status::failed_precondition(why));
         }
         self.require_member(&old.identity.node().unwrap_or_else(|| old.identity.clone()))?;
-        let signed =
-            self.signer()?.sign(&old.identity, &old.public_key, &old.origin, now, old.lifetime_secs());
+        let signed = self.signer()?.sign(
+            &old.identity,
+            &old.hosts,
+            &old.public_key,
+            &old.origin,
+            now,
+            old.lifetime_secs(),
+        );
         signed.map(Some).map_err(Status::failed_precondition)
     }
 

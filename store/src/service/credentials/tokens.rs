@@ -1,4 +1,4 @@
-//! Creates and deletes join tokens. Only the hash of a secret is stored.
+//! Creates join tokens, and deletes tokens of any kind. Only the hash of a secret is stored.
 
 use std::ops::RangeInclusive;
 
@@ -52,9 +52,11 @@ impl CredentialsService {
             uses_left: args.uses,
             certificate_secs: args.certificate_secs,
             created_by: by.to_owned(),
+            api: false,
         });
         let hash = sha256(&token.secret).to_vec();
-        self.commit(Change::CreateToken(v1::TokenRow { hash, info: info.clone() })).await?;
+        self.commit(Change::CreateToken(v1::TokenRow { hash, info: info.clone(), parent: String::new() }))
+            .await?;
         Ok(v1::CreateTokenAnswer {
             token: token.to_string(),
             info,

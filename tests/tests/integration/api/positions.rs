@@ -39,7 +39,9 @@ fn expect_refused(cluster: &mut LocalCluster, other: u32) {
         let after = Some(From::After(v1::Revision { incarnation, ..revision }));
         let leases = cluster.query("the lease feed", async |access| {
             match access.feed().unwrap().watch(&Default::default(), after).next().await {
-                Err(FeedError::Unavailable(why)) => Err(AdminError::Unavailable { tried: vec![why] }),
+                Err(FeedError::Unavailable(why)) => {
+                    Err(AdminError::Unavailable { tried: vec![why], is_outcome_unknown: false })
+                }
                 chunk => Ok(chunk.is_ok()),
             }
         });

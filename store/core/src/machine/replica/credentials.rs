@@ -1,4 +1,4 @@
-//! Changes and queries of join tokens and certificate holders.
+//! Changes and queries of tokens and certificate holders.
 
 use super::Machine;
 use crate::machine::outcome::{CredentialRefusal, Outcome};
@@ -15,17 +15,24 @@ impl Machine {
         Outcome::Credentials(self.credentials.apply(command))
     }
 
-    /// After data loss, any token may already have been used.
+    /// After data loss, any token may already have been used or revoked.
     pub(super) fn drop_tokens(&mut self) {
         if !std::mem::take(&mut self.credentials.0.tokens).is_empty() {
             self.cluster.touch(RowKey::Credentials);
         }
     }
 
-    /// All tokens, including some that have expired.
+    /// All tokens and console sessions, including some that have expired.
     #[must_use]
     pub fn tokens(&self) -> &[TokenRow] {
         &self.credentials.0.tokens
+    }
+
+    /// The API token or console session with this hash, unless it has expired.
+    #[must_use]
+    pub fn api_token(&self, hash: &[u8], unix_secs: i64) -> Option<&TokenRow> {
+        let is_valid = |info: &TokenInfo| info.api && unix_secs < info.expires_unix_secs;
+        self.tokens().iter().find(|row| row.hash == hash && row.info.as_ref().is_some_and(is_valid))
     }
 
     /// The nodes and users that have joined or were revoked.

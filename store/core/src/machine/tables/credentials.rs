@@ -1,10 +1,13 @@
-//! Join tokens, and the nodes and users that have joined or were revoked. They change rarely, so they share one row.
+//! Tokens, and the nodes and users that have joined or were revoked. They change rarely, so they share one row.
 
 use crate::machine::outcome::CredentialRefusal as Refusal;
 use leasehold_proto::v1::change_credentials::Change;
 use leasehold_proto::v1::{ChangeCredentials, CredentialsRow, HolderRow, TokenInfo, TokenRow};
 
 const TOKENS_MAX: usize = 1000;
+/// Beyond these limits, a new console session replaces the oldest.
+const SESSIONS_MAX: usize = 1000;
+const SESSIONS_PER_TOKEN: usize = 32;
 const HOLDERS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
@@ -24,9 +27,8 @@ impl Credentials {
         match &command.change {
             Some(Change::CreateToken(token)) => self.create_token(token, now),
             Some(Change::RevokeToken(id)) => {
-                let found =
-                    self.0.tokens.iter().position(|row| row.info.as_ref().is_some_and(|info| info.id == *id));
-                self.0.tokens.remove(found.ok_or(Refusal::UnknownToken)?);
+                self.0.tokens.remove(self.position(id)?);
+                self.0.tokens.retain(|row| row.parent != *id);
                 Ok(())
             }
             Some(Change::Join(holder)) => self.join(holder, now),
@@ -39,23 +41,42 @@ impl Credentials {
         }
     }
 
+    fn position(&self, id: &str) -> Result<usize, Refusal> {
+        let has_id = |row: &TokenRow| row.info.as_ref().is_some_and(|info| info.id == id);
+        self.0.tokens.iter().position(has_id).ok_or(Refusal::UnknownToken)
+    }
+
     fn create_token(&mut self, token: &TokenRow, now: i64) -> Result<(), Refusal> {
         self.0.tokens.retain(|row| row.info.as_ref().is_some_and(|info| now < info.expires_unix_secs));
-        if self.0.tokens.len() >= TOKENS_MAX {
+        if !token.parent.is_empty() {
+            // The parent may have been revoked since the session was proposed.
+            self.position(&token.parent)?;
+            self.make_room(SESSIONS_PER_TOKEN, |row| row.parent == token.parent);
+            self.make_room(SESSIONS_MAX, |row| !row.parent.is_empty());
+        } else if self.0.tokens.iter().filter(|row| row.parent.is_empty()).count() >= TOKENS_MAX {
             return Err(Refusal::TooManyTokens);
         }
         self.0.tokens.push(token.clone());
         Ok(())
     }
 
-    /// Checks that a token is usable. Also returns the holder, if this key has already joined with it.
+    fn make_room(&mut self, limit: usize, counts: impl Fn(&TokenRow) -> bool) {
+        if self.0.tokens.iter().filter(|row| counts(row)).count() >= limit
+            && let Some(oldest) = self.0.tokens.iter().position(counts)
+        {
+            self.0.tokens.remove(oldest);
+        }
+    }
+
+    /// Checks that a join token is usable. Also returns the holder, if this key has already joined with it.
     pub(crate) fn check(
         &self,
         new: &HolderRow,
         now: i64,
     ) -> Result<(&TokenInfo, Option<&HolderRow>), Refusal> {
         let token = self.0.tokens.iter().find(|row| row.hash == new.token_hash);
-        let token = token.and_then(|row| row.info.as_ref()).ok_or(Refusal::UnknownToken)?;
+        let token =
+            token.and_then(|row| row.info.as_ref()).filter(|info| !info.api).ok_or(Refusal::UnknownToken)?;
         let earlier = self
             .0
             .holders
@@ -115,5 +136,43 @@ impl Credentials {
         let revoked_before_unix_secs = if revokes_earlier { since } else { 0 };
         self.0.holders.push(HolderRow { since_unix_secs: since, revoked_before_unix_secs, ..new.clone() });
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn create(table: &mut Credentials, id: &str, parent: &str) -> Result<(), Refusal> {
+        let info = TokenInfo { id: id.into(), expires_unix_secs: 9, api: true, ..Default::default() };
+        table.create_token(&TokenRow { hash: id.into(), info: Some(info), parent: parent.into() }, 0)
+    }
+
+    #[test]
+    fn sessions_are_bounded_and_never_displace_tokens() {
+        let mut table = Credentials::default();
+        assert_eq!(create(&mut table, "orphan", "0"), Err(Refusal::UnknownToken));
+        for token in 0..TOKENS_MAX {
+            create(&mut table, &token.to_string(), "").unwrap();
+        }
+        assert_eq!(create(&mut table, "extra", ""), Err(Refusal::TooManyTokens));
+        for token in 0..40 {
+            for session in 0..=SESSIONS_PER_TOKEN {
+                create(&mut table, &format!("{token}/{session}"), &token.to_string()).unwrap();
+            }
+        }
+        assert_eq!(table.0.tokens.len(), TOKENS_MAX + SESSIONS_MAX);
+        assert_eq!(
+            ["0", "0/1", "39/0", "39/1"].map(|id| table.position(id).is_ok()),
+            [true, false, false, true]
+        );
+    }
+
+    #[test]
+    fn an_api_token_cannot_join() {
+        let mut table = Credentials::default();
+        create(&mut table, "a", "").unwrap();
+        let holder = HolderRow { token_hash: "a".into(), ..Default::default() };
+        assert_eq!(table.join(&holder, 0), Err(Refusal::UnknownToken));
     }
 }
