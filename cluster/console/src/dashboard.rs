@@ -1,4 +1,4 @@
-//! Dashboard state shared by `top` and the console: the store's latest responses and the rates derived from them.
+//! What `top` shows: the store's latest responses and the rates derived from them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -20,7 +20,6 @@ pub(crate) struct Snapshot {
     pub(crate) status: v1::StatusAnswer,
     pub(crate) frontends: Vec<v1::FrontendInfo>,
     pub(crate) pools: Vec<v1::PoolInfo>,
-    pub(crate) nodes: Vec<v1::StoreNodeInfo>,
     pub(crate) findings: Vec<Finding>,
     /// Events since the previous poll.
     pub(crate) events: Vec<v1::EventInfo>,
@@ -56,18 +55,14 @@ impl Snapshot {
     }
 
     /// `cursor` is the cluster and newest event number, from [`Dashboard::cursor`].
-    pub(crate) async fn fetch(
-        access: &StoreAccess,
-        cursor: (u64, u64),
-        stale: bool,
-    ) -> Result<Self, AdminError> {
-        let cluster = health::Snapshot::fetch(access, stale).await?;
+    pub(crate) async fn fetch(access: &StoreAccess, cursor: (u64, u64)) -> Result<Self, AdminError> {
+        let cluster = health::Snapshot::fetch(access, false).await?;
         let findings = health::assess(&cluster);
-        let health::Snapshot { status, nodes, frontends, pools, .. } = cluster;
+        let health::Snapshot { status, frontends, pools, .. } = cluster;
         let after = if Self::cluster(&status) == cursor.0 { cursor.1 } else { 0 };
-        let request = v1::ListEventsRequest { after, stale };
+        let request = v1::ListEventsRequest { after, stale: false };
         let events = access.call(async |mut store| store.list_events(request).await).await?;
-        Ok(Self { status, frontends, pools, nodes, findings, events: events.events })
+        Ok(Self { status, frontends, pools, findings, events: events.events })
     }
 }
 

@@ -16,6 +16,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "history",
             "trace",
             "names",
+            "hooks",
             "registrations",
             "conflicts",
             "reconfigure",

@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use clap::Args;
 use leasehold_common::exit::{ExitKind, Failure};
-use leasehold_store::{RestoreFrom, StartError, StopReason, StoreProcess};
+use leasehold_http::server::{HttpConfig, Node, Stats};
+use leasehold_store::{RestoreFrom, StartError, StopReason, StoreHandle, StoreProcess};
 use leasehold_store_raft::OnDamage;
 
 use super::signals;
 use crate::config::StoreFile;
-use crate::{logging, monitoring};
+use crate::logging;
+use crate::monitoring::{self, Monitored, MonitoredStore};
 
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
@@ -55,6 +57,9 @@ pub(crate) struct StoreCommand {
 /// Runs until SIGTERM, SIGINT or a fatal error.
 pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    if let Some(files) = file.http.as_ref().and_then(|http| http.certificate.as_ref()) {
+        files.check().map_err(|error| Failure::new(ExitKind::Configuration, format!("[http]: {error}")))?;
+    }
     logging::init(file.log);
     let mut process = file.process;
     if command.rejoin {
@@ -84,9 +89,13 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             reason
         };
         // Bind only after startup, which waits for this node's previous process to exit.
-        let reason = match monitoring::listen(file.metrics.map(|metrics| metrics.listen)) {
-            Ok(metrics) => tokio::select! {
-                () = signals::serve_until_signal(Arc::clone(&running) as _, metrics) => StopReason::Requested,
+        let listening = monitoring::listen(file.metrics.map(|metrics| metrics.listen)).and_then(|metrics| {
+            let http = file.http.map(|config| serve_http(config, &running)).transpose()?.unwrap_or_default();
+            Ok((Arc::new(MonitoredStore { node: Arc::clone(&running), http }), metrics))
+        });
+        let reason = match listening {
+            Ok((monitored, metrics)) => tokio::select! {
+                () = signals::serve_until_signal(monitored, metrics) => StopReason::Requested,
                 reason = stopped => reason,
             },
             Err(failure) => StopReason::Failed(failure.message),
@@ -107,6 +116,17 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             }
         }
     })
+}
+
+fn serve_http(config: HttpConfig, running: &Arc<StoreHandle>) -> Result<Arc<Stats>, Failure> {
+    let handle = Arc::clone(running);
+    let node = Node {
+        address: running.address(),
+        security: running.security().clone(),
+        authenticate: running.authenticate(),
+        is_ready: Arc::new(move || handle.readiness().is_ok()),
+    };
+    node.serve(config, leasehold_console::server::FILES)
 }
 
 /// Wrong names and certificates are configuration errors; port and disk failures are not.

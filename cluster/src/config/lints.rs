@@ -82,6 +82,15 @@ pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
     if let (Err(error), Some(table)) = (store.process.check_dns_keys(), root.table("dns")) {
         table.warning(table.offset("keys"), "keys", error.to_string());
     }
+    let https = store.http.as_ref().and_then(|http| Some(http.certificate.as_ref()?.check()));
+    if let (Some(Err(error)), Some(table)) = (https, root.table("http")) {
+        table.warning(table.offset("cert"), "cert", error.to_string());
+    }
+    for (table, hook) in root.tables("hook").iter().zip(&store.process.hooks) {
+        if let Err(error) = leasehold_store_hooks::Receiver::open(hook) {
+            table.warning(table.offset("name"), "name", error.to_string());
+        }
+    }
 }
 
 /// Warns about a duplicate address, which is probably a typo for another node.

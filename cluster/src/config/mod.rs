@@ -5,6 +5,8 @@
 mod any;
 mod frontend;
 mod history;
+mod hooks;
+mod http;
 mod leasequery;
 mod lints;
 mod monitoring;

@@ -8,6 +8,7 @@ use leasehold_config::address::{listen_address, peer_address};
 use leasehold_config::parser::{Located, Problems, Shape, Source, Table, parse};
 use leasehold_config::security::{name, read_security, security_text};
 use leasehold_config::{ConfigErrors, format_duration, parse_duration};
+use leasehold_http::server::HttpConfig;
 use leasehold_proto_grpc::tls::TlsFiles;
 use leasehold_store::StoreConfig;
 use leasehold_store_raft::rocks::DiskLimits;
@@ -15,6 +16,8 @@ use leasehold_store_raft::{NodeAddress, OnDamage, Timing};
 use serde::Serialize;
 
 use super::history::{self, HistoryText};
+use super::hooks::{self, HookText};
+use super::http;
 use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 
 /// The content of a store node's file.
@@ -22,6 +25,7 @@ use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 pub(crate) struct StoreFile {
     /// Settings that exist only on the command line are left at their defaults.
     pub(crate) process: StoreConfig,
+    pub(crate) http: Option<HttpConfig>,
     pub(crate) log: LogConfig,
     /// Whether metrics are served.
     pub(crate) metrics: Option<MetricsConfig>,
@@ -60,6 +64,8 @@ impl StoreFile {
             },
             history: process.history.as_ref().map(HistoryText::new),
             dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
+            http: self.http.as_ref(),
+            hook: process.hooks.iter().map(HookText::new).collect(),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -111,10 +117,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         table.finish();
         Some(keys?.value)
     });
+    let http = http::read(&mut root, problems.source, security.as_ref());
+    let hooks = hooks::read(&mut root, problems.source);
     root.finish();
     let (name, listen) = (own_name?.value, listen?.value);
     let advertise = nodes.iter().find(|node| node.name == name).map(|node| node.address.clone());
-    let process = StoreConfig {
+    let mut process = StoreConfig {
         name,
         cluster: cluster?.value,
         data_dir: data?.value,
@@ -128,9 +136,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         limits: DiskLimits::default(),
         history,
         dns_keys,
+        hooks,
         restore: None,
     };
-    Some(StoreFile { process, log, metrics })
+    let http_key = http.as_ref().and_then(|http| Some(http.certificate.as_ref()?.key.as_path()));
+    hooks::protect(&mut process, problems.source, http_key);
+    Some(StoreFile { process, http, log, metrics })
 }
 
 /// Returns the valid nodes, and their addresses with the key path of each.
@@ -217,6 +228,9 @@ struct StoreText<'c> {
     raft: RaftText,
     history: Option<HistoryText<'c>>,
     dns: Option<DnsText<'c>>,
+    http: Option<&'c HttpConfig>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hook: Vec<HookText<'c>>,
     log: LogConfig,
     metrics: Option<MetricsConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]

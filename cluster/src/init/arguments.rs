@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
 use clap::Args;
-use leasehold_config::address::peer_address;
+use leasehold_admin::certs::parse_host;
 use leasehold_proto::types::Prefix;
 
-use crate::setup::address::parse_address;
+use crate::setup::address::{HttpListen, parse_address, parse_http};
 
 /// Arguments of `leasehold init`.
 #[derive(Args, Debug, Default)]
@@ -58,6 +58,11 @@ pub(crate) struct InitCommand {
     /// Use :: to listen on all addresses. Metrics are served without authentication.
     #[arg(long, value_name = "ADDRESS")]
     pub(super) metrics: Option<IpAddr>,
+    /// Listen address for the HTTP API and console, or `off` [default: the store node's, with port 8547].
+    ///
+    /// If --address has a port, the default port is 1000 above it.
+    #[arg(long, value_name = "ADDRESS:PORT", value_parser = parse_http)]
+    pub(super) http: Option<HttpListen>,
     /// Output directory [default: /etc/leasehold].
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
@@ -72,16 +77,4 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
     let prefix = prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
     prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
-}
-
-/// Parses a hostname or address. The result is also used as a directory name.
-pub(super) fn parse_host(text: &str) -> Result<String, String> {
-    let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
-    match host.parse::<IpAddr>() {
-        Ok(address) => Ok(address.to_string()),
-        Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
-            Ok(host)
-        }
-        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
-    }
 }

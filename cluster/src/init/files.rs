@@ -10,7 +10,7 @@ use leasehold_common::exit::Failure;
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::files::replace;
 use leasehold_proto_grpc::identity::{Identity, Role};
-use leasehold_proto_grpc::signer::SIGNER_FILE;
+use leasehold_proto_grpc::signer::{SIGNER_FILE, hosts_of};
 
 use super::site::{Node, Site};
 use crate::config::AnyConfig;
@@ -43,12 +43,17 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
         cluster: &site.cluster,
         stores: &stores,
         metrics: Some(site.metrics),
+        http: site.http,
         is_packaged: packaged,
         has_crl: true,
     };
     let signer = site.has_signer.then(|| ca.signer()).transpose()?;
     let write_role = |dir: &Path, role: Role, name: &str, text: String| {
-        write_certificate(&ca, signer.as_deref(), &dir.join(role.as_str()), role, name)?;
+        let hosts = stores
+            .iter()
+            .find(|node| node.name == name)
+            .map_or_else(Vec::new, |node| hosts_of(&node.address));
+        write_certificate(&ca, signer.as_deref(), &dir.join(role.as_str()), role, name, &hosts)?;
         write_checked(&dir.join(format!("{role}.toml")), &text)
     };
     let write_node = |node: &Node, role: Role, text: String| -> Result<(), Failure> {
@@ -81,11 +86,12 @@ fn write_certificate(
     cert_dir: &Path,
     role: Role,
     name: &str,
+    hosts: &[String],
 ) -> Result<(), Failure> {
     create_private_dir(cert_dir)?;
-    let issue =
-        if signer.is_some() { CertificateAuthority::issue_renewing } else { CertificateAuthority::issue };
-    let issued = issue(ca, role, name, Validity::days(DEFAULT_DAYS)?, cert_dir)?.files;
+    let issued = ca
+        .issue_for_hosts(role, name, hosts, Validity::days(DEFAULT_DAYS)?, cert_dir, signer.is_some())?
+        .files;
     let signer = signer.filter(|_| role == Role::Store);
     fs::rename(&issued.cert, cert_dir.join("cert.pem"))
         .and_then(|()| fs::rename(&issued.key, cert_dir.join("key.pem")))

@@ -3,11 +3,12 @@
 use std::io::{BufRead, Write};
 use std::net::Ipv6Addr;
 
+use leasehold_admin::certs::parse_host;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::types::Prefix;
 
-use super::arguments::{InitCommand, parse_host, parse_prefix};
+use super::arguments::{InitCommand, parse_prefix};
 use crate::setup::address::{local_addresses, parse_address};
 use crate::setup::services::require_systemd;
 

@@ -8,7 +8,7 @@ use leasehold_config::PACKAGE_DIR;
 use leasehold_proto::types::Prefix;
 
 use super::arguments::InitCommand;
-use crate::setup::address::STORE_PORT;
+use crate::setup::address::{HttpListen, STORE_PORT};
 use crate::setup::services::shell_quote;
 
 /// Frontends are called `fe-a` to `fe-z`.
@@ -34,6 +34,7 @@ pub(super) struct Site {
     pub(super) delegated: Option<(Prefix, u8)>,
     pub(super) dns: Vec<Ipv6Addr>,
     pub(super) metrics: IpAddr,
+    pub(super) http: HttpListen,
     /// The address of this machine's store node, if other machines can join it.
     address: Option<String>,
     pub(super) has_signer: bool,
@@ -82,6 +83,7 @@ impl Site {
             delegated: command.delegate.map(|prefix| (prefix, command.delegated_length.unwrap_or(56))),
             dns: command.dns.clone(),
             metrics: command.metrics.unwrap_or(Ipv6Addr::LOCALHOST.into()),
+            http: command.http.unwrap_or_default(),
             address: command.address.clone(),
             has_signer: !command.offline_ca && command.store.is_empty(),
         })
@@ -123,13 +125,15 @@ impl Site {
             }
             _ => "",
         };
+        let login = self.http.login_hint(&self.address_of(&self.stores[0]));
+        let login = login.map_or_else(String::new, |hint| format!("\n{hint}"));
         format!(
             "Wrote the files for cluster `{}` to directory `{}`:
   store nodes   {} (lease history is kept for 90 days)
   frontends     {}
   network.toml  network file for link {}
   admin.toml    your administrator profile
-  authority/    the CA; keep it secret and back it up ({certificates}){joining}",
+  authority/    the CA; keep it secret and back it up ({certificates}){joining}{login}",
             self.cluster,
             dir.display(),
             names(&self.stores),

@@ -12,7 +12,7 @@ use leasehold_frontend::io::InterfaceName;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::token::Token;
 
-use crate::setup::address::parse_address;
+use crate::setup::address::{HttpListen, parse_address, parse_http};
 
 const TOKEN_LEN_MAX: u64 = 16 << 10;
 
@@ -46,6 +46,11 @@ pub(crate) struct JoinCommand {
     /// Listen address for metrics [default: ::1, or none with --dir].
     #[arg(long, value_name = "ADDRESS")]
     pub(super) metrics: Option<IpAddr>,
+    /// Listen address for the HTTP API and console, or `off` [default: the store node's, with port 8547].
+    ///
+    /// If --address has a port, the default port is 1000 above it.
+    #[arg(long, value_name = "ADDRESS:PORT", value_parser = parse_http)]
+    pub(super) http: Option<HttpListen>,
     /// Output directory [default: /etc/leasehold for a node, a new context for a user].
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
@@ -65,6 +70,7 @@ impl JoinCommand {
         let unsuitable = [
             ("--role", self.role.is_some_and(|wanted| wanted != role)),
             ("--address", self.address.is_some() && role != Role::Store),
+            ("--http", self.http.is_some() && role != Role::Store),
             ("--interface", !self.interface.is_empty() && role != Role::Frontend),
             ("--relay-interface", self.relay_interface.is_some() && role != Role::Frontend),
             ("--metrics", self.metrics.is_some() && !role.is_node()),

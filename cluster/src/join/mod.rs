@@ -93,6 +93,7 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
         cluster: &joined.cluster,
         stores: &stores,
         metrics,
+        http: command.http.unwrap_or_default(),
         is_packaged,
         has_crl: !crl.is_empty(),
     };
@@ -101,7 +102,10 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
     }
     let text = match role {
         _ if file.exists() => String::new(),
-        Role::Store => texts.store(&joined.name, &address),
+        Role::Store => {
+            texts.http.login_hint(&address).into_iter().for_each(output::eprint);
+            texts.store(&joined.name, &address)
+        }
         Role::Frontend => frontend_file(command, to, &texts, &joined.name)?,
         _ => texts.profile(role),
     };

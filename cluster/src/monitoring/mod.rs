@@ -4,6 +4,7 @@
 //! docs/reference/metrics.md.
 
 mod frontend;
+mod gateway;
 mod http;
 mod metric_set;
 mod process;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use crate::logging::limit;
 pub(crate) use frontend::MonitoredFrontend;
+pub(crate) use gateway::MonitoredStore;
 pub(crate) use http::listen;
 pub(crate) use process::Monitored;
 pub(crate) use systemd::notify_stopping;

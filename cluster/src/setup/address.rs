@@ -29,6 +29,45 @@ pub(crate) fn listen_address(address: &str) -> SocketAddr {
     loopback.unwrap_or((Ipv6Addr::UNSPECIFIED, port).into())
 }
 
+/// The value of `--http`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum HttpListen {
+    /// Follows the store node's port, so that several nodes can share a machine.
+    #[default]
+    BesideStore,
+    At(SocketAddr),
+    Off,
+}
+
+pub(crate) fn parse_http(text: &str) -> Result<HttpListen, String> {
+    match text {
+        "off" => Ok(HttpListen::Off),
+        _ => leasehold_config::address::listen_address(text).map(HttpListen::At),
+    }
+}
+
+impl HttpListen {
+    /// Where the store node with this `HOST:PORT` listens for HTTPS.
+    pub(crate) fn address(self, store: &str) -> Option<SocketAddr> {
+        let store = listen_address(store);
+        match self {
+            Self::BesideStore => Some((store.ip(), store.port().checked_add(1000)?).into()),
+            Self::At(address) => Some(address),
+            Self::Off => None,
+        }
+    }
+
+    /// Says where that node's console is and how to log in.
+    pub(crate) fn login_hint(self, store: &str) -> Option<String> {
+        Some(format!(
+            "The console and HTTP API are at https://{}:{}. To log in, get a token with \
+             `leasehold token create --api --name NAME --role admin`.",
+            store.rsplit_once(':')?.0,
+            self.address(store)?.port()
+        ))
+    }
+}
+
 /// Returns the name, address and prefix length for each routable IPv6 address of this machine.
 pub(crate) fn local_addresses() -> Vec<(String, Ipv6Addr, u32)> {
     let routed = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {

@@ -10,7 +10,7 @@ use leasehold_config::PACKAGE_STATUS_SOCKET;
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::identity::Role;
 
-use super::address::listen_address;
+use super::address::{HttpListen, listen_address};
 
 const STORE_METRICS_PORT: u16 = 9547;
 const FRONTEND_METRICS_PORT: u16 = 9548;
@@ -19,6 +19,7 @@ pub(crate) struct NodeFiles<'a> {
     pub(crate) cluster: &'a str,
     pub(crate) stores: &'a [StoreMember],
     pub(crate) metrics: Option<IpAddr>,
+    pub(crate) http: HttpListen,
     /// Whether the nodes will run as the package's services.
     pub(crate) is_packaged: bool,
     pub(crate) has_crl: bool,
@@ -31,15 +32,19 @@ impl NodeFiles<'_> {
         let nodes = self.stores.iter().map(|node| {
             format!("\n[[store.node]]\nname = {}\naddress = {}\n", quote(&node.name), quote(&node.address))
         });
+        let http = self.http.address(address).map(|listen| {
+            format!("\n# The HTTP API and the console. Remove this table to disable them.\n[http]\nlisten = \"{listen}\"\n")
+        });
         format!(
             "[store]\nname = \"{name}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{}\"\n\
              # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
              bootstrap = false\n{}\n\
              # Lease history, shown by `leasehold history`. Remove this table to disable it.\n\
-             [history]\nkeep = \"90d\"\n{}{}",
+             [history]\nkeep = \"90d\"\n{}{}{}",
             self.cluster,
             listen_address(address),
             nodes.collect::<String>(),
+            http.unwrap_or_default(),
             self.metrics_and_log(STORE_METRICS_PORT),
             self.tls(Role::Store)
         )

@@ -1,28 +1,29 @@
 //! `leasehold console`: a web UI for the cluster, served on the operator's machine.
 //!
-//! The page (`cluster/console/web`) is embedded in the binary. This process forwards its requests with the operator's
+//! The page (`cluster/console/web`) is embedded in the binary. This process serves it the HTTP API with the operator's
 //! certificate, so the store authorises and audits them.
 
-mod api;
 mod browser;
-mod guard;
-mod http;
-mod poller;
-mod state;
 
-use std::cell::RefCell;
 use std::net::Ipv4Addr;
-use std::rc::Rc;
 
 use clap::Args;
-use leasehold_admin::client::{StoreAccess, StoreArguments};
+use leasehold_admin::client::StoreArguments;
+use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::{output, runtime};
+use leasehold_http::server::{Files, Local};
+use leasehold_proto::v1;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-use guard::Guard;
-use state::Console;
+/// `make console` builds these from their sources.
+pub const FILES: Files = &[
+    ("/", "text/html; charset=utf-8", include_bytes!("../../web/src/index.html")),
+    ("/console.js", "text/javascript; charset=utf-8", include_bytes!("../../web/built/console.js")),
+    ("/console.css", "text/css; charset=utf-8", include_bytes!("../../web/built/console.css")),
+    ("/licenses.txt", "text/plain; charset=utf-8", include_bytes!("../../web/built/licenses.txt")),
+];
 
 /// Arguments of `leasehold console`.
 #[derive(Args, Debug)]
@@ -38,27 +39,25 @@ pub struct ConsoleCommand {
 }
 
 pub fn run(command: &ConsoleCommand) -> Result<(), Failure> {
-    let console = Rc::new(Console {
-        access: command.store.access_or_bootstrap()?.sticky(),
+    let mut key = [0; 16];
+    getrandom::fill(&mut key)
+        .map_err(|error| Failure::other(format!("cannot generate an access key: {error}")))?;
+    let console = Local {
+        access: command.store.access_or_bootstrap()?,
         source: command.store.source()?.to_string(),
-        guard: Guard::new()?,
-        overview: RefCell::default(),
-    });
+        key: hex(&key),
+    };
     let runtime = runtime()?;
-    let result = tokio::task::LocalSet::new().block_on(&runtime, serve(command, console));
+    let result = runtime.block_on(serve(command, console));
     // Do not wait for a pending DNS lookup.
     runtime.shutdown_background();
     result
 }
 
-async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Failure> {
-    // This client does not retry during an election, so that the page can show it.
-    let poll_access =
-        StoreAccess::new(console.access.addresses().to_vec(), console.access.security().clone())
-            .with_learned_members()
-            .sticky();
+async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failure> {
     // Fail early on a wrong address or certificate, like any other command.
-    poller::poll(&console.overview, &poll_access).await?;
+    console.access.call(async |mut store| store.status(v1::StatusRequest { stale: true }).await).await?;
+    console.access = console.access.shared().sticky();
     let listen_error = |error| {
         Failure::other(format!("cannot listen on 127.0.0.1:{}: {error}; choose another --port", command.port))
     };
@@ -70,7 +69,7 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     let (mut terminate, mut interrupt) = (catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?);
     let mut hangup = catch(SignalKind::hangup())?;
 
-    let link = format!("http://127.0.0.1:{port}/#key={}", console.guard.key());
+    let link = format!("http://127.0.0.1:{port}/#key={}", console.key);
     output::print(&link)?;
     output::eprint(format_args!(
         "Console running for {}. Do not share the link: it grants the permissions of your certificate. \
@@ -79,8 +78,7 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     ));
     let _launcher = if command.no_browser { None } else { browser::open(&link, port) };
     tokio::select! {
-        never = http::serve(listener, &console) => match never {},
-        never = poller::poll_loop(&console.overview, &poll_access) => match never {},
+        never = console.serve(listener, FILES) => match never {},
         _ = hangup.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),

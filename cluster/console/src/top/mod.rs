@@ -46,13 +46,13 @@ pub fn run(command: &TopCommand) -> Result<(), Failure> {
     let runtime = runtime()?;
     let mut board = Dashboard::default();
     // Poll once first, so that a wrong address or certificate fails as in any other command.
-    board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), false))?);
+    board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor()))?);
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     if command.once || is_dumb || output::terminal_size().is_none() || !io::stdin().is_terminal() {
         for _ in 0..RATE_POLLS_MAX {
             if board.lacks_rates() {
                 std::thread::sleep(POLL_INTERVAL);
-                board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), false))?);
+                board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor()))?);
             }
         }
         return output::print(frame::text(&board, &source));
@@ -74,7 +74,7 @@ async fn poll_loop(board: &RefCell<Dashboard>, access: &StoreAccess) -> Infallib
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let known = board.borrow().cursor();
-        match Snapshot::fetch(access, known, false).await {
+        match Snapshot::fetch(access, known).await {
             Ok(snapshot) => board.borrow_mut().add(snapshot),
             Err(error) => board.borrow_mut().problem = Some(error.to_string()),
         }

@@ -2,7 +2,7 @@
 //! result.
 
 use std::io::IsTerminal as _;
-use std::net::Ipv6Addr;
+use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -111,7 +111,7 @@ impl From<LoadError> for Failure {
 pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
     let start = Instant::now();
     let dir = WorkDir::create(command)?;
-    let mut cluster = bring_up(dir.path.clone())?;
+    let (mut cluster, http) = bring_up(dir.path.clone())?;
     let servers: Vec<_> = cluster.layout().frontends().iter().map(|(_, address)| *address).collect();
     print_line(
         "clients",
@@ -133,7 +133,7 @@ pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
     let verdict = Verdict::evaluate(&outcomes, &before, &after, start.elapsed());
     if command.keep {
         // Printed first: if printing fails, the cluster must not go on running.
-        print_next_steps(&cluster)?;
+        print_next_steps(&cluster, http)?;
         cluster.keep_running();
         dir.keep();
     }
@@ -167,11 +167,13 @@ impl WorkDir {
     }
 }
 
-fn bring_up(dir: PathBuf) -> Result<LocalCluster, Failure> {
+/// Returns the cluster and one node's HTTPS address.
+fn bring_up(dir: PathBuf) -> Result<(LocalCluster, SocketAddrV6), Failure> {
     let binary = std::env::current_exe()
         .map_err(|e| Failure::other(format!("cannot locate the leasehold binary: {e}")))?;
     let options = Options { dir, binary, stores: 3, frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()] };
     let mut cluster = LocalCluster::create(options)?;
+    let http = cluster.layout().enable_http().map_err(LocalError::from)?;
     print_line(
         "files",
         &format!("wrote certificates and configuration files to {}", cluster.layout().dir().display()),
@@ -187,10 +189,10 @@ fn bring_up(dir: PathBuf) -> Result<LocalCluster, Failure> {
         "frontends",
         &format!("started fe-a (active) and fe-b (standby) with network configuration version {version}"),
     )?;
-    Ok(cluster)
+    Ok((cluster, http[0]))
 }
 
-fn renewing_clients(command: &DemoCommand, servers: &[std::net::SocketAddrV6], total: Duration) -> Plan {
+fn renewing_clients(command: &DemoCommand, servers: &[SocketAddrV6], total: Duration) -> Plan {
     Plan {
         behaviour: Behaviour {
             addresses: true,
@@ -207,7 +209,7 @@ fn renewing_clients(command: &DemoCommand, servers: &[std::net::SocketAddrV6], t
     }
 }
 
-fn new_clients(command: &DemoCommand, servers: &[std::net::SocketAddrV6], total: Duration) -> Plan {
+fn new_clients(command: &DemoCommand, servers: &[SocketAddrV6], total: Duration) -> Plan {
     let seconds = u32::try_from(total.as_secs()).unwrap_or(u32::MAX);
     Plan {
         behaviour: Behaviour {
@@ -318,7 +320,7 @@ fn print_line(label: &str, message: &str) -> Result<(), Failure> {
     output::print(format_args!("{label:>10}  {message}"))
 }
 
-fn print_next_steps(cluster: &LocalCluster) -> Result<(), Failure> {
+fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Failure> {
     let layout = cluster.layout();
     let program = layout.binary().display();
     let admin = format!("{program} -c {}", layout.profile_file().display());
@@ -334,6 +336,13 @@ fn print_next_steps(cluster: &LocalCluster) -> Result<(), Failure> {
     lines.push(format!(
         "    {program} load --relay --link-address {LINK_ADDRESS} {} --clients 1000",
         servers.join(" ")
+    ));
+    let url = format!("https://localhost:{}", http.port());
+    lines.push(format!("The console and HTTP API are at {url}. Log in with a token:"));
+    lines.push(format!("    TOKEN=$({admin} token create --api --name demo --role admin); echo $TOKEN"));
+    lines.push(format!(
+        "    curl --cacert {}/ca.pem -H \"Authorization: Bearer $TOKEN\" {url}/v1/pools",
+        layout.certificates().display()
     ));
     lines.push(format!(
         "Logs are in {}/*.log. To stop the cluster and delete its files, run:",

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use leasehold_admin::certs::{CertificateAuthority, CertsError, Validity};
 use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
 use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::signer::hosts_of;
 use leasehold_proto_grpc::tls::TlsError;
 
 /// The cluster's name in certificates and files.
@@ -81,6 +82,17 @@ impl Layout {
         Ok(layout)
     }
 
+    /// Rewrites the store nodes' files with `[http]` as their last table, and returns its addresses. This is not the
+    /// default because released versions refuse that table.
+    pub fn enable_http(&self) -> Result<Vec<SocketAddrV6>, LayoutError> {
+        let enable = |(name, address): &(String, SocketAddrV6)| {
+            let http = free_address()?;
+            let text = format!("{}\n[http]\nlisten = \"{http}\"\n", self.store_text(name, *address));
+            self.write(&self.config_file(name), &text).map(|()| http)
+        };
+        self.stores.iter().map(enable).collect()
+    }
+
     /// The name and listen address of each store node.
     #[must_use]
     pub fn stores(&self) -> &[(String, SocketAddrV6)] {
@@ -149,7 +161,7 @@ impl Layout {
         let stores = self.stores.iter().map(|(name, _)| (Role::Store, name.as_str()));
         let frontends = self.frontends.iter().map(|(name, _)| (Role::Frontend, name.as_str()));
         for (role, name) in stores.chain(frontends).chain([(Role::Admin, "admin")]) {
-            ca.issue(role, name, Validity::days(VALID_DAYS)?, &dir)?;
+            ca.issue_for_hosts(role, name, &hosts_of("[::1]:0"), Validity::days(VALID_DAYS)?, &dir, false)?;
         }
         Ok(())
     }

@@ -195,7 +195,7 @@ async fn diagnose(access: &StoreAccess, address: String, error: AdminError) -> U
 /// The error message without the address, since only one node was queried.
 fn why(error: &AdminError) -> String {
     match error {
-        AdminError::Unreachable { tried } | AdminError::Unavailable { tried } => {
+        AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. } => {
             let last = tried.last().map_or("", String::as_str);
             last.split_once(": ").map_or(last, |(_, why)| why).to_owned()
         }

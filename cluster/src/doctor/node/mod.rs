@@ -1,6 +1,7 @@
 //! Checks a local store node or frontend using its node file. Needs neither a running process nor a profile.
 
 pub(super) mod disk;
+mod https;
 mod links;
 mod port;
 pub(super) mod reach;
@@ -10,19 +11,18 @@ use std::path::Path;
 
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, SecurityConfig};
-use leasehold_store::StoreConfig;
 
 use super::certificate;
 use super::report::{Check, Report, Verdict, finding};
 use crate::commands::frontend_status;
-use crate::config::{AnyConfig, FrontendFile};
+use crate::config::{AnyConfig, FrontendFile, StoreFile};
 use port::{Port, PortOwner};
 
 /// Runs all checks for the node that `file` configures.
 pub(super) async fn check(file: &Path, report: &mut Report) {
     let label = file.display().to_string();
     let verdict = match AnyConfig::load(file) {
-        Ok(AnyConfig::Store(store)) => return check_store_node(file, &store.process, report).await,
+        Ok(AnyConfig::Store(store)) => return check_store_node(file, &store, report).await,
         Ok(AnyConfig::Frontend(config)) => return check_frontend(file, &config, report).await,
         Ok(_) => finding(
             "not a store node or frontend file",
@@ -40,12 +40,23 @@ pub(super) async fn check(file: &Path, report: &mut Report) {
     report.add(&label, Check::File, vec![verdict]);
 }
 
-async fn check_store_node(file: &Path, config: &StoreConfig, report: &mut Report) {
+async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
+    let config = &store.process;
     let name = &config.name;
     let security = check_certificates(&config.security, (&config.cluster, Role::Store, name), report);
     let port = Port { role: Role::Store, address: config.listen, file };
     let owner = port.owner();
-    report.add(name, Check::Port, port.check(&owner));
+    let mut port_verdicts = port.check(&owner);
+    if let Some(http) = &store.http {
+        let port = Port { address: http.listen, ..port };
+        match port.owner() {
+            // Report a stopped node only once.
+            PortOwner::Unbound if owner != PortOwner::ThisNode => {}
+            http_owner => port_verdicts.extend(port.check(&http_owner)),
+        }
+        port_verdicts.extend(https::check(http, security.as_ref()));
+    }
+    report.add(name, Check::Port, port_verdicts);
     let measurement = disk::gather(&config.data_dir).await;
     report.add(
         name,

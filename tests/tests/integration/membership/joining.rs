@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::site::{Site, free_address, until};
+use crate::http::site::Client;
 use crate::site::check_contains;
 
 impl Site {
@@ -13,11 +14,17 @@ impl Site {
     fn join_stores(&mut self) {
         let token = self.token("--role store --uses 2");
         for name in ["store-2", "store-3"] {
-            self.try_run(&format!("join {token} --dir {name} --address {}", free_address())).unwrap();
+            let (address, http) = (free_address(), free_address());
+            self.try_run(&format!("join {token} --dir {name} --address {address} --http {http}")).unwrap();
             self.start(name, &[]);
         }
         for name in ["store-2", "store-3"] {
             self.wait_until_voter(name);
+        }
+        // HTTPS clients can verify the certificates from both `init` and `join`.
+        for text in ["store-1.toml", "store-2/store.toml"].map(|file| self.read(file)) {
+            let address = text.split_once("[http]").unwrap().1.split('"').nth(1).unwrap();
+            Client::new(address.parse().unwrap(), self.path("authority/ca.pem")).get("/").expect(200);
         }
     }
 

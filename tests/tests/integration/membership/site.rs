@@ -56,6 +56,7 @@ impl Site {
         {
             let text = fs::read_to_string(site.path(&format!("{from}.toml"))).unwrap();
             let text = text.replace("[::1]:7547", &site.address("store-1")).replace("[frontend]\n", &listen);
+            let text = text.replace("[::1]:8547", &free_address());
             let text = text.replace("[::1]:9547", &free_address()).replace("[::1]:9548", &free_address());
             site.write(to, &text);
         }
