@@ -139,3 +139,10 @@ impl From<&Host> for v1::Host {
         }
     }
 }
+
+impl v1::HostResult {
+    #[must_use]
+    pub fn refused(cause: v1::HostRefusal, refusal: String) -> Self {
+        Self { change: v1::HostChange::Refused.into(), refusal, cause: cause.into() }
+    }
+}

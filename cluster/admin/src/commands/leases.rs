@@ -59,6 +59,7 @@ pub(super) async fn run(
         duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
         mac: filter.mac.clone().map(|mac| mac.0).unwrap_or_default(),
         state: filter.state.map_or(0, |state| state as i32),
+        after: None,
         // The limit counts the rows that `--filter` keeps.
         limit: if global.filter.is_empty() { filter.limit } else { 0 },
     };

@@ -415,6 +415,20 @@ impl Admin for Node {
         Err(Status::unimplemented(""))
     }
 
+    async fn list_hooks(
+        &self,
+        _: Request<v1::ListHooksRequest>,
+    ) -> Result<Response<v1::ListHooksAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
+    async fn remove_hook(
+        &self,
+        _: Request<v1::RemoveHookRequest>,
+    ) -> Result<Response<v1::RemoveHookAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn merge_history(
         &self,
         _: Request<v1::MergeHistoryRequest>,

@@ -47,7 +47,7 @@ async fn redirect_loop_terminates() {
     let access = StoreAccess::new(vec![address.to_string()], Security::InsecureLoopback);
     let request = v1::ApplyNetworkRequest::default();
     let error = access.call(async |mut store| store.apply_network(request.clone()).await).await.unwrap_err();
-    assert!(matches!(error, AdminError::Refused { .. }), "{error}");
+    assert!(matches!(error, AdminError::Unavailable { .. }), "{error}");
 }
 
 #[tokio::test]

@@ -266,6 +266,16 @@ impl Admin for AdminService {
         reservations::waits(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
+    async fn list_hooks(&self, request: Request<ListHooksRequest>) -> RpcResult<ListHooksAnswer> {
+        self.prepare_read(&request, request.get_ref().stale).await?;
+        Ok(Response::new(ListHooksAnswer { hooks: lock(&self.replica).hook_infos() }))
+    }
+
+    async fn remove_hook(&self, request: Request<RemoveHookRequest>) -> RpcResult<RemoveHookAnswer> {
+        let call = self.audited(&request, &[Role::Admin], &request.get_ref().name)?;
+        call.end(self.handle_remove_hook(&request.get_ref().name, &call.by).await)
+    }
+
     async fn list_names(&self, request: Request<ListNamesRequest>) -> RpcResult<ListNamesAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         super::names::page(&lock(&self.replica), request.get_ref()).map(Response::new)

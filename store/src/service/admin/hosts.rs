@@ -10,7 +10,7 @@ use leasehold_proto::convert;
 use leasehold_proto::host::Host;
 use leasehold_proto::network::names::check_hostname;
 use leasehold_proto::types::{FrontendId, Prefix};
-use leasehold_proto::v1::{self, HostChange};
+use leasehold_proto::v1::{self, HostChange, HostRefusal};
 use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome};
 use prost::Message;
 use tonic::Status;
@@ -91,12 +91,25 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
     let checked = machine.network().map(|network| network.check_hosts(&request.hosts)).unwrap_or_default();
+    let replaces = request.replace || request.expected.is_some();
     let refusal = |new: &Host| {
-        let old = machine.host_named(&new.name).filter(|_| request.replace).map(Arc::as_ref);
+        let old = machine.host_named(&new.name).filter(|_| replaces).map(Arc::as_ref);
         let (_, loss) = lease_loss::displaced(machine, old.into_iter(), std::iter::once(new)).next()?;
         Some(format!("{loss}; use --allow-lease-loss if this is intended"))
     };
     checked.iter().enumerate().filter_map(|(at, host)| Some((at, refusal(host.as_ref().ok()?)?))).collect()
+}
+
+fn check_expected<'a>(
+    expected: Option<&'a v1::Host>,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<(), Status> {
+    if expected.is_some_and(|expected| names.ne([&expected.name])) {
+        return Err(Status::invalid_argument(
+            "with `expected`, the request must name that host and no other",
+        ));
+    }
+    Ok(())
 }
 
 impl AdminService {
@@ -106,6 +119,7 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.hosts.len(), &request)?;
+        check_expected(request.expected.as_ref(), request.hosts.iter().map(|host| &host.name))?;
         let has_zones =
             lock(&self.replica).machine.network().is_some_and(|network| !network.to_wire().zones.is_empty());
         let mut losses = BTreeMap::new();
@@ -116,16 +130,22 @@ impl AdminService {
         let (mut hosts, mut refused) = (Vec::new(), Vec::new());
         for (at, host) in request.hosts.into_iter().enumerate() {
             match (check_hostname(&host.hostname), losses.remove(&at)) {
-                (Err(why), _) if has_zones => refused.push((at, format!("hostname: {why}"))),
-                (_, Some(loss)) => refused.push((at, loss)),
+                (Err(why), _) if has_zones => {
+                    refused.push((at, HostRefusal::Invalid, format!("hostname: {why}")))
+                }
+                (_, Some(loss)) => refused.push((at, HostRefusal::LeaseLoss, loss)),
                 _ => hosts.push(host),
             }
         }
         let names: Vec<String> = hosts.iter().map(|host| host.name.clone()).collect();
-        let mut answer =
-            self.change_hosts(&names, Command::PutHosts { hosts, replace: request.replace }, by).await?;
-        for (at, refusal) in refused {
-            answer.results.insert(at, v1::HostResult { change: HostChange::Refused.into(), refusal });
+        let command = if request.expected.is_some() && !hosts.is_empty() {
+            Command::SwapHost(Box::new(v1::SwapHost { expected: request.expected, host: hosts.pop() }))
+        } else {
+            Command::PutHosts { hosts, replace: request.replace }
+        };
+        let mut answer = self.change_hosts(&names, command, by).await?;
+        for (at, cause, refusal) in refused {
+            answer.results.insert(at, v1::HostResult::refused(cause, refusal));
         }
         Ok(answer)
     }
@@ -136,7 +156,12 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.names.len(), &request)?;
-        self.change_hosts(&request.names, Command::RemoveHosts(request.names.clone()), by).await
+        check_expected(request.expected.as_ref(), request.names.iter())?;
+        let command = match request.expected {
+            None => Command::RemoveHosts(request.names.clone()),
+            expected => Command::SwapHost(Box::new(v1::SwapHost { expected, host: None })),
+        };
+        self.change_hosts(&request.names, command, by).await
     }
 
     async fn change_hosts(
@@ -157,7 +182,11 @@ impl AdminService {
                 )));
             }
             require_frontend_level(&replica, || {
-                let Command::PutHosts { hosts, .. } = &command else { return FrontendLevel::SECOND };
+                let hosts = match &command {
+                    Command::PutHosts { hosts, .. } => hosts.as_slice(),
+                    Command::SwapHost(swap) => swap.host.as_slice(),
+                    _ => &[],
+                };
                 let valid = hosts.iter().filter_map(|host| Host::try_from(host).ok());
                 valid.map(|host| host.frontend_level()).fold(FrontendLevel::SECOND, Ord::max)
             })?;

@@ -69,7 +69,8 @@ pub(super) fn stream(
     replica: SharedReplica,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
-    let listing = Listing { replica, filter, after: Some(table_starts()[0]), ready: VecDeque::new() };
+    let start = filter.after.map(RecordKey::Lease).max(Some(table_starts()[0]));
+    let listing = Listing { replica, filter, after: start, ready: VecDeque::new() };
     stream::unfold(listing, |mut listing| async move {
         // Each iteration advances the scan, so the loop ends.
         while listing.ready.is_empty()

@@ -43,7 +43,7 @@ pub(super) async fn collect(
     let limit = if selection.limit == 0 { usize::MAX } else { selection.limit as usize };
     let _guard = TrackingGuard(replica);
     lock(replica).changed_leases = Some(BTreeSet::new());
-    let (mut leases, mut after) = (Vec::new(), None);
+    let (mut leases, mut after) = (Vec::new(), filter.after);
     loop {
         {
             let machine = &lock(replica).machine;

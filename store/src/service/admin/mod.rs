@@ -9,6 +9,7 @@ mod backup;
 mod calls;
 mod errors;
 mod history;
+mod hooks;
 mod hosts;
 mod import;
 mod lease_loss;

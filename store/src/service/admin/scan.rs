@@ -5,7 +5,7 @@ use std::sync::Arc;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::trace::LINK_LAYER_LEN_MAX;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
-use leasehold_proto::v1;
+use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
 use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::Status;
@@ -22,6 +22,8 @@ pub(super) struct Filter {
     duid: Option<Duid>,
     mac: Option<Needle>,
     state: Option<LeaseState>,
+    /// Where the scan resumes.
+    pub(super) after: Option<Prefix>,
     pub(super) remaining: u64,
 }
 
@@ -55,7 +57,9 @@ impl Filter {
         };
         let remaining = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
         let mac = (!request.mac.is_empty()).then(|| mac_needle(&request.mac)).transpose()?;
-        Ok(Self { link, pool, duid, mac, state, remaining })
+        let after = request.after.as_ref().map(convert::prefix).transpose();
+        let after = after.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        Ok(Self { link, pool, duid, mac, state, after, remaining })
     }
 
     /// A term under which every matching lease is indexed.
@@ -66,6 +70,7 @@ impl Filter {
 
     pub(super) fn matches(&self, lease: &Lease, machine: &Machine) -> bool {
         self.link.is_none_or(|link| lease.binding.link == link)
+            && self.after.is_none_or(|after| lease.prefix > after)
             && self.state.is_none_or(|state| lease.state == state)
             && self.duid.as_ref().is_none_or(|duid| matches_client(&lease.binding.duid, duid))
             && self.mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_lease(lease)))

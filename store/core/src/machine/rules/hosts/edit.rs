@@ -6,7 +6,7 @@ use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_proto::host::{Host, HostEvent};
 use leasehold_proto::network::{Network, NetworkError};
 use leasehold_proto::session::StoreEvent;
-use leasehold_proto::v1::{self, HostChange, HostResult};
+use leasehold_proto::v1::{self, HostChange, HostRefusal, HostResult};
 use prost::Message;
 use std::sync::Arc;
 
@@ -20,8 +20,10 @@ pub const HOSTS_PER_COMMAND: usize = 1000;
 const BYTES_MAX: usize = 4096;
 
 fn result(outcome: Result<HostChange, String>) -> HostResult {
-    let change = outcome.as_ref().map_or(HostChange::Refused, |change| *change);
-    HostResult { change: change.into(), refusal: outcome.err().unwrap_or_default() }
+    match outcome {
+        Ok(change) => HostResult { change: change.into(), ..Default::default() },
+        Err(why) => HostResult::refused(HostRefusal::Unspecified, why),
+    }
 }
 
 pub(super) fn join_errors(errors: &[NetworkError]) -> String {
@@ -41,13 +43,28 @@ pub(crate) fn put_hosts(
         return Outcome::Hosts(vec![refusal; hosts.len()]);
     };
     let put = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
-        Err(errors) => Err(join_errors(&errors)),
-        Ok(_) if raw.encoded_len() > BYTES_MAX => {
-            Err(format!("a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"))
-        }
-        Ok(host) => put_host(writer, &network, Arc::new(host), replace, out),
+        Err(errors) => HostResult::refused(HostRefusal::Invalid, join_errors(&errors)),
+        Ok(_) if raw.encoded_len() > BYTES_MAX => HostResult::refused(
+            HostRefusal::Invalid,
+            format!("a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"),
+        ),
+        Ok(host) => result(put_host(writer, &network, Arc::new(host), replace, out)),
     };
-    Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(put).map(result).collect())
+    Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(put).collect())
+}
+
+/// The comparison is part of the entry, because the leader cannot see changes that are still in flight.
+pub(crate) fn swap_host(writer: &mut HostWriter<'_>, swap: &v1::SwapHost, out: &mut Applied) -> Outcome {
+    let name = swap.expected.as_ref().map(|host| host.name.clone()).unwrap_or_default();
+    let current = host_named(writer.cluster, writer.hosts, &name).map(|host| v1::Host::from(&**host));
+    if current != swap.expected {
+        let why = format!("host `{name}` has changed since it was read: read it again");
+        return Outcome::Hosts(vec![HostResult::refused(HostRefusal::Modified, why)]);
+    }
+    match swap.host {
+        Some(_) => put_hosts(writer, swap.host.as_slice(), true, out),
+        None => remove_hosts(writer, &[name], out),
+    }
 }
 
 pub(super) fn put_host(

@@ -143,3 +143,15 @@ fn r10_each_hardware_address_belongs_to_one_host_and_removing_one_waits() {
     }
     assert_eq!([OUTSIDE, 5].map(|at| fx.access(at)), [Nobody, Nobody].map(Some));
 }
+
+#[test]
+fn only_the_first_change_based_on_one_read_is_applied() {
+    let (mut fx, ..) = serving(host("printer", 1, OUTSIDE));
+    let expected = fx.machine.host_named("printer").map(|host| v1::Host::from(&**host));
+    let swap = |host| Command::SwapHost(Box::new(v1::SwapHost { expected: expected.clone(), host }));
+    assert_eq!(fx.edit(swap(Some(host("printer", 1, 5)))), Ok(HostChange::Changed));
+    for late in [Some(host("printer", 1, 6)), None] {
+        assert!(fx.edit(swap(late)).unwrap_err().contains("has changed since it was read"));
+    }
+    assert_eq!([5, 6].map(|at| fx.access(at)), [Some(Open), None]);
+}
