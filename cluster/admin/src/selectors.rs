@@ -10,7 +10,7 @@ use leasehold_proto::types::{Duid, Prefix, parse_hex};
 
 /// A link-layer address in any common notation.
 #[derive(Clone, Debug)]
-pub(crate) struct LinkLayer(pub(crate) Vec<u8>);
+pub struct LinkLayer(pub Vec<u8>);
 
 impl FromStr for LinkLayer {
     type Err = String;
@@ -23,7 +23,7 @@ impl FromStr for LinkLayer {
 }
 
 /// Parses a complete MAC address, since a truncated one would silently match nothing.
-pub(crate) fn parse_mac(text: &str) -> Result<LinkLayer, String> {
+pub fn parse_mac(text: &str) -> Result<LinkLayer, String> {
     Some(text.parse::<LinkLayer>()?).filter(|mac| mac.0.len() >= 6).ok_or_else(|| {
         "a MAC address has six bytes; to search for a part, use `leasehold find --partial`".to_owned()
     })
@@ -45,7 +45,7 @@ pub(crate) fn duid_hint(duid: Option<&Duid>) -> Option<String> {
 }
 
 /// Parses an address, or a prefix as its first address.
-pub(crate) fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
+pub fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
     let address = match text.parse::<Prefix>() {
         Ok(prefix) => Ok(Ipv6Addr::from_bits(prefix.bits())),
         Err(_) => text.parse(),

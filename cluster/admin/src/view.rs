@@ -34,27 +34,27 @@ pub(crate) fn finite_time(ms: u64) -> Option<u64> {
 
 /// Converts the cluster times in a response to RFC 3339.
 #[derive(Clone, Copy)]
-pub(crate) struct WallClock {
+pub struct WallClock {
     cluster_time_ms: u64,
     unix_ms: u64,
 }
 
 impl WallClock {
     /// Uses this machine's clock if the store reports no Unix time.
-    pub(crate) fn new(cluster_time_ms: u64, unix_ms: Option<u64>) -> Self {
+    pub fn new(cluster_time_ms: u64, unix_ms: Option<u64>) -> Self {
         let now = || u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
         Self { cluster_time_ms, unix_ms: unix_ms.unwrap_or_else(now) }
     }
 
     /// Returns `None` for "never". Whole seconds, since the offset between the clocks varies slightly.
-    pub(crate) fn text(self, at_ms: u64) -> Option<String> {
+    pub fn text(self, at_ms: u64) -> Option<String> {
         let unix_ms = self.unix_ms.checked_add(at_ms)?.checked_sub(self.cluster_time_ms)?;
         Some(jiff::Timestamp::from_second(i64::try_from(unix_ms / 1000).ok()?).ok()?.to_string())
     }
 }
 
 /// A client's MAC address with colons, if it is known.
-pub(crate) fn mac_text(identifiers: &Identifiers) -> Option<String> {
+pub fn mac_text(identifiers: &Identifiers) -> Option<String> {
     Some(identifiers.mac()?.chunks(1).map(hex).collect::<Vec<_>>().join(":"))
 }
 

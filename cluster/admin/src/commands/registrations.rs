@@ -30,22 +30,22 @@ pub(crate) struct RegistrationFilter {
 /// One registration: the JSON form, whose field names are stable. Times in milliseconds are cluster time.
 #[derive(Debug, Serialize)]
 pub struct RegistrationView {
-    address: Option<Ipv6Addr>,
-    link: String,
-    duid: String,
+    pub address: Option<Ipv6Addr>,
+    pub link: String,
+    pub duid: String,
     cluster_time_ms: u64,
     since_ms: u64,
     valid_until_ms: u64,
     valid_for_ms: u64,
-    frontend: Option<String>,
+    pub frontend: Option<String>,
     epoch: u64,
     version: u64,
-    since: Option<String>,
-    valid_until: Option<String>,
+    pub since: Option<String>,
+    pub valid_until: Option<String>,
 }
 
 impl RegistrationView {
-    pub(super) fn new(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
+    pub fn new(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
         let registration = info.registration.clone().unwrap_or_default();
         let bytes: Option<[u8; 16]> = registration.address.try_into().ok();
         let clock = WallClock::new(now_ms, None);

@@ -8,6 +8,7 @@ use leasehold_proto::host::Host;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -19,26 +20,27 @@ use crate::view::non_empty;
 
 /// The accumulated results of a command.
 #[derive(Default, Serialize)]
-pub(super) struct Changes {
-    added: u64,
-    pub(super) changed: u64,
-    unchanged: u64,
+pub struct Changes {
+    pub added: u64,
+    pub changed: u64,
+    pub unchanged: u64,
     removed: u64,
-    pub(super) skipped: u64,
-    pub(super) refused: Vec<Refusal>,
+    pub skipped: u64,
+    pub refused: Vec<Refusal>,
     /// Includes the rows that `refused` omits in a very large import.
-    pub(super) refused_count: usize,
+    pub refused_count: usize,
     /// `None` if the store could not be queried.
     waits: Option<Vec<WaitView>>,
     #[serde(skip)]
     waiting: Vec<v1::Prefix>,
 }
 
-#[derive(Serialize)]
-pub(super) struct Refusal {
+/// A row or host that was refused.
+#[derive(Serialize, JsonSchema)]
+pub struct Refusal {
     pub(super) line: Option<usize>,
     name: Option<String>,
-    reason: String,
+    pub reason: String,
 }
 
 impl Refusal {
@@ -132,22 +134,31 @@ pub(super) async fn add(
     replace: bool,
     refuse_lease_loss: bool,
 ) -> Result<String, Failure> {
-    if let Some(warning) = duid_warning(&host) {
-        output::eprint(format_args!("warning: {warning}"));
-    }
     let mut changes = Changes::default();
-    let request = || v1::PutHostsRequest { hosts: vec![host.clone()], replace, refuse_lease_loss };
+    let request =
+        || v1::PutHostsRequest { hosts: vec![host.clone()], replace, refuse_lease_loss, expected: None };
     let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
     changes.record(std::slice::from_ref(&host.name), response);
-    if changes.accepted() > 0
-        && host.hostname.contains('.')
-        && let Ok(wire) =
-            access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await
-        && let (Ok(network), Ok(host)) = (Network::from_wire(&wire), Host::try_from(&host))
-    {
-        network.hostname_warnings([Arc::new(host)].iter()).iter().for_each(output::eprint);
+    if changes.accepted() > 0 {
+        for warning in host_warnings(access, &host).await {
+            output::eprint(format_args!("warning: {warning}"));
+        }
     }
     changes.finish(global, access).await
+}
+
+/// Likely mistakes in a host that the store has accepted.
+pub async fn host_warnings(access: &StoreAccess, host: &v1::Host) -> Vec<String> {
+    let mut warnings = Vec::from_iter(duid_warning(host));
+    if host.hostname.contains('.')
+        && let Ok(wire) =
+            access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await
+        && let (Ok(network), Ok(host)) = (Network::from_wire(&wire), Host::try_from(host))
+    {
+        let found = network.hostname_warnings([Arc::new(host)].iter());
+        warnings.extend(found.iter().map(|text| text.trim_start_matches("warning: ").to_owned()));
+    }
+    warnings
 }
 
 pub(super) async fn remove(
@@ -161,7 +172,7 @@ pub(super) async fn remove(
         counter.set(changes.removed);
         let response = access
             .call(async |mut store| {
-                store.remove_hosts(v1::RemoveHostsRequest { names: names.to_vec() }).await
+                store.remove_hosts(v1::RemoveHostsRequest { names: names.to_vec(), expected: None }).await
             })
             .await?;
         changes.record(names, response);

@@ -16,7 +16,7 @@ pub(super) const COLUMNS: [(&str, &str); 15] = [
     ("duid", "duid clientduid dhcpv6duid clientid clientidentifier uniqueid"),
     (
         "link_layer",
-        "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr primarymacaddress primarymac macaddresses",
+        "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr primarymacaddress primarymac macaddresses macs",
     ),
     ("interface_id", "interfaceid"),
     ("remote_id", "remoteid"),

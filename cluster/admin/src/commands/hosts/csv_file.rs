@@ -247,21 +247,27 @@ fn has_closed_quotes(row: &str, separator: u8) -> bool {
         })
 }
 
-/// Formats a host for export. Cells are escaped so that spreadsheets do not treat them as formulas.
-pub(super) fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()] {
+/// The header of an export.
+pub fn titles() -> [&'static str; COLUMNS.len()] {
+    COLUMNS.map(|(key, _)| key)
+}
+
+/// Formats a host for export.
+pub fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()] {
     let values = notation.values(host);
-    COLUMNS.map(|(key, _)| {
-        let cell = values
-            .iter()
-            .find(|(known, _)| *known == key)
-            .map(|(_, value)| host_cell(key, value))
-            .unwrap_or_default();
-        if cell.starts_with(|c: char| !c.is_alphanumeric() && !"{:".contains(c)) {
-            format!("'{cell}")
-        } else {
-            cell
-        }
+    titles().map(|key| {
+        let value = values.iter().find(|(known, _)| *known == key);
+        spreadsheet_cell(value.map(|(_, value)| host_cell(key, value)).unwrap_or_default())
     })
+}
+
+/// Escapes a cell so that spreadsheets do not treat it as a formula.
+pub fn spreadsheet_cell(cell: String) -> String {
+    if cell.starts_with(|c: char| !c.is_alphanumeric() && !"{:".contains(c)) {
+        format!("'{cell}")
+    } else {
+        cell
+    }
 }
 
 /// Builds a [`HostNotation`] with the active network's option definitions.

@@ -22,16 +22,28 @@ use crate::options::GlobalOptions;
 /// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
 const CHUNK_BYTES: usize = 512 << 10;
 
-#[derive(Serialize)]
-struct ImportView {
-    #[serde(flatten)]
-    totals: Changes,
-    dry_run: bool,
-    /// `None` except in a dry run.
-    changes: Option<Vec<Difference>>,
+pub struct ImportOptions<'a> {
+    /// The file's name for errors and progress on standard error. With `None`, nothing is printed.
+    pub file: Option<&'a Path>,
+    pub dry_run: bool,
+    /// How many of the store's hosts a dry run may copy into memory.
+    pub copied_max: usize,
+    pub refuse_lease_loss: bool,
 }
 
-impl ImportView {
+#[derive(Serialize)]
+pub struct ImportReport {
+    #[serde(flatten)]
+    pub totals: Changes,
+    dry_run: bool,
+    /// `None` except in a dry run.
+    pub changes: Option<Vec<Difference>>,
+    /// Each to be printed after `FILE:`.
+    #[serde(skip)]
+    pub warnings: Vec<String>,
+}
+
+impl ImportReport {
     fn text(&self) -> String {
         let changes: String = self.changes.iter().flatten().map(|change| change.text() + "\n").collect();
         let note = if self.dry_run { " Nothing was changed (--dry-run)." } else { "" };
@@ -41,11 +53,10 @@ impl ImportView {
 
 struct Import<'a> {
     access: &'a StoreAccess,
-    file: &'a Path,
+    options: &'a ImportOptions<'a>,
     network: &'a Network,
     /// Replaces the store in a dry run.
     preview: Option<Preview>,
-    refuse_lease_loss: bool,
     bar: ProgressBar,
     totals: Changes,
     /// Valid rows that conflict with another host, each with the reason.
@@ -61,9 +72,37 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     let read = csv_file::read(file);
     let file = if file == Path::new("-") { Path::new("<stdin>") } else { file };
-    let file_error = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
-    let (text, is_guessed) = read.map_err(file_error)?;
-    let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
+    let (text, is_guessed) = read.map_err(|why| file_error(Some(file), &why))?;
+    let options = ImportOptions { file: Some(file), dry_run, copied_max: usize::MAX, refuse_lease_loss };
+    let mut report = import(access, &text, is_guessed, &options).await?;
+    for warning in &report.warnings {
+        output::eprint(format_args!("{}:{warning}", file.display()));
+    }
+    if !dry_run {
+        report.totals.fetch_waits(access).await;
+    }
+    let (text, refused) = (global.render(&report, ImportReport::text)?, report.totals.refused_count);
+    if refused == 0 {
+        return Ok(text);
+    }
+    output::print(text)?;
+    Err(Failure::new(ExitKind::Configuration, output::rejected_rows(refused, PRINTED_MAX)))
+}
+
+fn file_error(file: Option<&Path>, why: &str) -> Failure {
+    let place = file.map(|file| format!("{}: ", file.display())).unwrap_or_default();
+    Failure::new(ExitKind::Configuration, place + why)
+}
+
+/// Imports the text of a CSV or JSON file. `is_guessed` says that its encoding was guessed.
+pub async fn import(
+    access: &StoreAccess,
+    text: &str,
+    is_guessed: bool,
+    options: &ImportOptions<'_>,
+) -> Result<ImportReport, Failure> {
+    let ImportOptions { file, dry_run, copied_max, .. } = *options;
+    let mut reader = HostReader::new(text, is_guessed).map_err(|why| file_error(file, &why))?;
     let wire =
         access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
     let network = Network::from_wire(&wire).map_err(|_| {
@@ -71,18 +110,18 @@ pub(super) async fn run(
     })?;
     reader.set_network(&network);
     let mut notation = HostNotation::new(&wire.definitions);
-    let preview = if dry_run { Some(Preview::load(access, wire).await?) } else { None };
+    let preview = if dry_run { Some(Preview::load(access, wire, copied_max).await?) } else { None };
     let lines = text.bytes().filter(|byte| *byte == b'\n').count();
-    let bar = ProgressBar::new(lines as u64).with_finish(ProgressFinish::AndClear);
+    let bar = file.map_or_else(ProgressBar::hidden, |_| ProgressBar::new(lines as u64));
+    let bar = bar.with_finish(ProgressFinish::AndClear);
     if let Ok(style) = ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left") {
         bar.set_style(style);
     }
     let mut import = Import {
         access,
-        file,
+        options,
         network: &network,
         preview,
-        refuse_lease_loss,
         bar,
         totals: Changes::default(),
         conflicts: Vec::new(),
@@ -90,30 +129,22 @@ pub(super) async fn run(
     let sent = import.put_with_retries(std::iter::from_fn(|| reader.next_row(&mut notation))).await;
     let Import { mut totals, preview, bar, .. } = import;
     drop(bar);
-    for warning in reader.warnings() {
-        output::eprint(format_args!("{}:{warning}", file.display()));
+    if let Err(error) = sent {
+        let (mut failure, accepted) = (Failure::from(error), totals.accepted());
+        if accepted > 0 {
+            failure.message += &format!(
+                "\n{accepted} host reservations were imported. Run the import again to add the rest."
+            );
+        }
+        return Err(failure);
     }
-    if sent.is_err() && totals.accepted() > 0 {
-        output::eprint(format_args!(
-            "{} host reservations were imported. Run the import again to add the rest.",
-            totals.accepted()
-        ));
-    }
-    sent?;
     totals.skipped = reader.skipped;
     totals.refused.sort_by_key(|refusal| refusal.line);
     let mut changes = preview.map(|preview| preview.differences);
-    match &mut changes {
-        Some(changes) => changes.sort_by_key(|change| change.line),
-        None => totals.fetch_waits(access).await,
+    if let Some(changes) = &mut changes {
+        changes.sort_by_key(|change| change.line);
     }
-    let refused = totals.refused_count;
-    let text = global.render(&ImportView { totals, dry_run, changes }, ImportView::text)?;
-    if refused == 0 {
-        return Ok(text);
-    }
-    output::print(text)?;
-    Err(Failure::new(ExitKind::Configuration, output::rejected_rows(refused, PRINTED_MAX)))
+    Ok(ImportReport { totals, dry_run, changes, warnings: reader.warnings().collect() })
 }
 
 impl Import<'_> {
@@ -123,8 +154,10 @@ impl Import<'_> {
             return;
         }
         let refusal = Refusal::new(row.line, &row.host.name, reason);
-        if self.totals.refused_count <= PRINTED_MAX {
-            let (file, line) = (self.file.display(), row.line.unwrap_or(0));
+        if let Some(file) = self.options.file
+            && self.totals.refused_count <= PRINTED_MAX
+        {
+            let (file, line) = (file.display(), row.line.unwrap_or(0));
             self.bar.suspend(|| output::eprint(format_args!("{file}:{line}: {}", refusal.text())));
         }
         self.totals.refused.push(refusal);
@@ -170,6 +203,8 @@ impl Import<'_> {
 
     /// Validates rows first, so that invalid ones are neither written to the Raft log nor kept for a retry.
     async fn put_chunk(&mut self, chunk: Vec<Row>) -> Result<(), AdminError> {
+        // A dry run awaits nothing else, so it could not be cancelled.
+        tokio::task::yield_now().await;
         self.bar.inc(chunk.len() as u64);
         let mut valid = Vec::new();
         for (checked, row) in self.network.check_hosts(&Row::hosts(&chunk)).into_iter().zip(chunk) {
@@ -183,7 +218,8 @@ impl Import<'_> {
         let request = || v1::PutHostsRequest {
             hosts: Row::hosts(&valid),
             replace: true,
-            refuse_lease_loss: self.refuse_lease_loss,
+            refuse_lease_loss: self.options.refuse_lease_loss,
+            expected: None,
         };
         let response = match &mut self.preview {
             _ if valid.is_empty() => return Ok(()),

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use csv::StringRecord;
-use leasehold_config::host_cell;
+use leasehold_config::{HostNotation, host_cell};
+use leasehold_proto::v1;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
@@ -14,10 +15,10 @@ use super::row::Omission;
 /// Limits memory, because a parsed value is much larger than its text.
 const OBJECT_BYTES_MAX: usize = 1 << 20;
 
-/// The output of `hosts --output json`, or the reservations of a network file.
+/// The output of `hosts --output json` or `GET /v1/hosts`, or the reservations of a network file.
 #[derive(Deserialize)]
 struct Listing<'t> {
-    #[serde(borrow, alias = "host")]
+    #[serde(borrow, alias = "host", alias = "items")]
     hosts: &'t RawValue,
 }
 
@@ -62,6 +63,27 @@ impl<'t> Iterator for Objects<'t> {
     }
 }
 
+fn cell(key: &str, value: &Value) -> Result<String, String> {
+    let value = toml::Value::try_from(value).map_err(|error| format!("{key}: {error}"))?;
+    Ok(host_cell(key, &value))
+}
+
+/// Sets a key of a host, without the guesses and corrections of an import. An empty value is left unset.
+pub fn set_value(
+    notation: &mut HostNotation,
+    host: &mut v1::Host,
+    key: &str,
+    value: &Value,
+) -> Result<(), String> {
+    match value {
+        Value::Null => Ok(()),
+        Value::Array(items) => items.iter().try_for_each(|item| set_value(notation, host, key, item)),
+        Value::String(text) if text.is_empty() => Ok(()),
+        Value::String(text) => notation.set(host, key, text),
+        _ => notation.set(host, key, &cell(key, value)?),
+    }
+}
+
 /// Converts an object to column titles and cells.
 pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission> {
     if object.len() > OBJECT_BYTES_MAX {
@@ -84,8 +106,7 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
     }
     let mut cells = StringRecord::new();
     for (key, value) in &fields {
-        let value = toml::Value::try_from(value).map_err(|error| format!("{key}: {error}"))?;
-        cells.push_field(&host_cell(key, &value));
+        cells.push_field(&cell(key, value)?);
     }
     Ok((fields.keys().collect(), cells))
 }

@@ -94,7 +94,9 @@ pub async fn for_each(
     loop {
         let chunk = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
         read += chunk.hosts.len() as u64;
-        counter.set(read);
+        if access.is_interactive() {
+            counter.set(read);
+        }
         if !chunk.hosts.into_iter().all(&mut visit) || chunk.next.is_none() {
             return Ok(());
         }
@@ -178,7 +180,7 @@ pub(crate) fn format_hosts(hosts: &[HostView]) -> String {
 pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
     let notation = notation(access, stale).await?;
     let mut out = csv::Writer::from_writer(Vec::new());
-    let mut written = out.write_record(COLUMNS.map(|(key, _)| key));
+    let mut written = out.write_record(csv_file::titles());
     let visit = |info: v1::HostInfo| {
         if let Some(host) = info.host.filter(|_| !info.in_file) {
             written = out.write_record(csv_file::cells(&notation, host));

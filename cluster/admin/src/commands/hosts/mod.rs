@@ -16,7 +16,7 @@ mod preview;
 mod records;
 mod row;
 mod units;
-pub(super) mod waits;
+pub mod waits;
 mod warnings;
 
 #[cfg(test)]
@@ -32,9 +32,14 @@ use leasehold_proto::v1;
 use crate::client::StoreAccess;
 use crate::confirm::LeaseLoss;
 use crate::options::{CommandKind, GlobalOptions};
-pub use csv_file::{notation, read_hosts};
+pub use change::{Refusal, host_warnings};
+pub use csv_file::{cells, notation, read_hosts, spreadsheet_cell, titles};
+pub use import::{ImportOptions, ImportReport, import};
+pub use json::set_value;
 pub use list::for_each;
 pub(super) use list::{HostView, format_hosts};
+pub use names::derived as derived_name;
+pub use preview::Difference;
 
 /// Without a subcommand, hosts are listed.
 #[derive(Args, Debug)]

@@ -11,7 +11,7 @@ const LEN_MAX: usize = 63;
 const STEM_MAX: usize = LEN_MAX - 17;
 
 /// Returns a replacement name, or `None` if the host's name is valid.
-pub(super) fn derived(host: &v1::Host) -> Option<String> {
+pub fn derived(host: &v1::Host) -> Option<String> {
     if FrontendId::new(&host.name).is_ok() {
         return None;
     }

@@ -1,12 +1,13 @@
 //! `hosts import --dry-run`: applies the import to an in-memory copy of the store's hosts, with the store's own rules.
 
-use leasehold_common::exit::Failure;
+use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::sanitize;
 use leasehold_config::{HostNotation, host_cell};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, LogIndex};
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::columns::COLUMNS;
@@ -15,15 +16,15 @@ use super::row::Row;
 use crate::client::StoreAccess;
 
 /// A host that would be added or changed.
-#[derive(Serialize)]
-pub(super) struct Difference {
+#[derive(Serialize, JsonSchema)]
+pub struct Difference {
     pub(super) line: Option<usize>,
     name: String,
     change: &'static str,
     fields: Vec<Field>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct Field {
     key: &'static str,
     old: Option<String>,
@@ -48,7 +49,11 @@ pub(super) struct Preview {
 }
 
 impl Preview {
-    pub(super) async fn load(access: &StoreAccess, network: v1::Network) -> Result<Self, Failure> {
+    pub(super) async fn load(
+        access: &StoreAccess,
+        network: v1::Network,
+        hosts_max: usize,
+    ) -> Result<Self, Failure> {
         let notation = HostNotation::new(&network.definitions);
         let mut preview = Self { machine: Machine::default(), notation, differences: Vec::new() };
         let cluster = "preview".into();
@@ -65,15 +70,22 @@ impl Preview {
         {
             return Err(Failure::other(format!("cannot load the network configuration: {why}")));
         }
-        let mut hosts = Vec::new();
+        let (mut hosts, mut count) = (Vec::new(), 0);
         let copy = |info: v1::HostInfo| {
             hosts.extend(info.host.filter(|_| !info.in_file));
             if hosts.len() == HOSTS_PER_COMMAND {
                 preview.apply(Command::PutHosts { hosts: std::mem::take(&mut hosts), replace: false });
             }
-            true
+            count += 1;
+            count <= hosts_max
         };
         list::for_each(access, v1::ListHostsRequest::default(), copy).await?;
+        if count > hosts_max {
+            let message = format!(
+                "the store has more than {hosts_max} host reservations; use `leasehold hosts import --dry-run`"
+            );
+            return Err(Failure::new(ExitKind::Refused, message));
+        }
         preview.apply(Command::PutHosts { hosts, replace: false });
         Ok(preview)
     }

@@ -20,7 +20,7 @@ const PRINTED_MAX: usize = 20;
 
 /// A pending reservation change.
 #[derive(Debug, Serialize)]
-pub(crate) struct WaitView {
+pub struct WaitView {
     reserved: String,
     /// `None` if the reservation is being removed.
     host: Option<String>,
@@ -67,7 +67,7 @@ impl WaitView {
         }
     }
 
-    pub(super) fn line(&self) -> String {
+    pub fn line(&self) -> String {
         let (subject, verb) = match &self.host {
             Some(host) => (format!("{} for {host}", self.reserved), "will take effect"),
             None => (self.reserved.clone(), "will stop being reserved"),
@@ -146,7 +146,7 @@ pub(super) async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::Wai
 
 /// Waits briefly for the frontends to acknowledge, then returns the reservations in `among` that are still pending. A
 /// failed query returns `None` rather than an error, since the change itself succeeded.
-pub(crate) async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix>) -> Option<Vec<WaitView>> {
+pub async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix>) -> Option<Vec<WaitView>> {
     among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
     among.dedup();
     let start = Instant::now();
@@ -156,13 +156,15 @@ pub(crate) async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix
             let request = v1::ListReservationWaitsRequest { among: chunk.to_vec(), ..Default::default() };
             let response =
                 access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
-            let warn = |error| {
+            if let Err(error) = &response
+                && access.is_interactive()
+            {
                 output::eprint(format_args!(
                     "run `leasehold hosts --waiting` to see when the change takes effect; the check \
                      failed: {error}"
-                ))
-            };
-            waits.extend(response.map_err(warn).ok()?.waits);
+                ));
+            }
+            waits.extend(response.ok()?.waits);
         }
         let is_brief =
             |wait: &v1::WaitInfo| wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard);

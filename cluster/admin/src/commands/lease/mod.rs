@@ -38,7 +38,7 @@ pub(crate) enum LeaseAction {
 }
 
 /// Parses an address with an optional prefix length (0 if absent).
-fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
+pub fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
     let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
     Ok((parse_lease(text)?, length.unwrap_or(0)))
 }

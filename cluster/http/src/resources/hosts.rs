@@ -1,0 +1,309 @@
+//! Reads and changes single host reservations.
+
+use axum::Json;
+use axum::http::StatusCode;
+use axum::http::header::{ETAG, IF_MATCH, IF_NONE_MATCH};
+use axum::response::IntoResponse;
+use leasehold_admin::client::StoreAccess;
+use leasehold_admin::commands::hosts::waits::{WaitView, after_change};
+use leasehold_admin::commands::hosts::{host_warnings, notation, set_value};
+use leasehold_admin::view::prefix_text;
+use leasehold_common::bytes::hex;
+use leasehold_config::{HostNotation, host_cell};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{self, HostRefusal};
+use prost::Message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::call::{self, Call, Page, Stale};
+use crate::problem::Problem;
+use crate::route::Route;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new("GET /v1/hosts", "Lists host reservations, those of the network file first.", list)
+            .calls(&["Admin/ListHosts"])
+            .query::<ListQuery>()
+            .returns::<Page<HostReservation>>(),
+        Route::new("GET /v1/hosts/{name}", "Returns a host reservation.", get)
+            .calls(&["Admin/ListHosts"])
+            .query::<Stale>()
+            .conditional()
+            .returns::<HostReservation>(),
+        Route::new("PUT /v1/hosts/{name}", "Creates or replaces a host reservation.", put)
+            .calls(&["Admin/PutHosts"])
+            .query::<PutQuery>()
+            .body::<HostReservation>()
+            .body_max(64 << 10)
+            .conditional()
+            .returns::<HostOutcome>(),
+        Route::new("DELETE /v1/hosts/{name}", "Removes a host reservation.", delete)
+            .calls(&["Admin/RemoveHosts"])
+            .conditional()
+            .returns::<HostOutcome>(),
+    ]
+}
+
+/// A host reservation. It needs a DUID, a MAC address or a relay identifier.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(example = json!({ "mac": "52:54:00:12:34:56", "addresses": ["2001:db8:1::9"] }))]
+pub(super) struct HostReservation {
+    /// In a request, either omitted or the same as in the path.
+    name: Option<String>,
+    /// Inferred from the reserved addresses if omitted.
+    link: Option<String>,
+    duid: Option<String>,
+    /// The client's hardware addresses.
+    macs: Vec<String>,
+    /// Short for `macs` with one address.
+    #[serde(skip_serializing)]
+    mac: Option<String>,
+    iaid: Option<u32>,
+    /// Text, or hex prefixed with `0x`.
+    interface_id: Option<String>,
+    /// `ENTERPRISE:ID`.
+    remote_id: Option<String>,
+    subscriber_id: Option<String>,
+    /// Addresses, or suffixes such as `::53` that follow the link's prefixes.
+    addresses: Vec<String>,
+    /// Delegated prefixes.
+    prefixes: Vec<String>,
+    /// The domain name to assign to the client.
+    hostname: Option<String>,
+    /// A duration such as `12h`, or `infinite`.
+    preferred_lifetime: Option<String>,
+    valid_lifetime: Option<String>,
+    classes: Vec<String>,
+    /// DHCP options as in the network file: an object, or TOML text.
+    #[schemars(extend("type" = ["object", "string", "null"]))]
+    options: Value,
+    /// What the suffixes currently stand for. Has no effect in a request.
+    resolved: Vec<String>,
+    /// `store`, or `file` if it can only be changed in the network file. Has no effect in a request.
+    source: Option<String>,
+}
+
+impl HostReservation {
+    fn new(notation: &HostNotation, info: v1::HostInfo) -> Result<Self, Problem> {
+        let host = info.host.unwrap_or_default();
+        let mut fields = json!({
+            "resolved": Vec::from_iter(host.resolved.iter().map(prefix_text)),
+            "source": if info.in_file { "file" } else { "store" },
+        });
+        for (key, value) in notation.values(host) {
+            match key {
+                "link_layer" => fields["macs"] = host_cell(key, &value).split(' ').collect(),
+                _ => fields[key] = json!(value),
+            }
+        }
+        Self::deserialize(fields).map_err(Problem::internal)
+    }
+
+    pub(super) async fn all(
+        access: &StoreAccess,
+        stale: bool,
+        found: Vec<v1::HostInfo>,
+    ) -> Result<Vec<Self>, Problem> {
+        let has_options = found.iter().flat_map(|info| &info.host).any(|host| host.options.is_some());
+        let notation = notation_for(access, stale, has_options).await?;
+        found.into_iter().map(|info| Self::new(&notation, info)).collect()
+    }
+
+    fn into_wire(mut self, notation: &mut HostNotation, name: &str) -> Result<v1::Host, String> {
+        if self.name.as_ref().is_some_and(|given| given != name) {
+            return Err(
+                "name: differs from the path; to rename a host, remove it and add it again".to_owned()
+            );
+        }
+        if self.mac.is_some() && !self.macs.is_empty() {
+            return Err("mac: cannot be combined with `macs`; keep only one".to_owned());
+        }
+        self.macs.extend(self.mac.take());
+        if self.options.is_array() {
+            return Err(r#"options: expected an object such as {"dns_servers": ["2001:db8::53"]}"#.to_owned());
+        }
+        let mut host = v1::Host { name: name.to_owned(), ..Default::default() };
+        for (key, value) in json!(self).as_object().into_iter().flatten() {
+            match key.as_str() {
+                "resolved" | "source" => {}
+                "macs" => set_value(notation, &mut host, "link_layer", value)?,
+                _ => set_value(notation, &mut host, key, value)?,
+            }
+        }
+        Ok(host)
+    }
+}
+
+/// Only options need the network configuration, which can be several megabytes.
+async fn notation_for(access: &StoreAccess, stale: bool, has_options: bool) -> Result<HostNotation, Problem> {
+    Ok(if has_options { notation(access, stale).await? } else { HostNotation::new(&[]) })
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct ListQuery {
+    /// Only reservations that overlap this address or prefix.
+    address: Option<String>,
+    #[schemars(range(min = 1, max = call::LIMIT_MAX))]
+    limit: Option<u32>,
+    cursor: Option<String>,
+    stale: bool,
+}
+
+async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
+    let ListQuery { address, limit, cursor, stale } = call.query()?;
+    let at = address.map(|text| text.parse::<Prefix>()).transpose();
+    let at = at.map_err(|why| Problem::invalid(format!("address: {why}")))?.map(Into::into);
+    // The store's pages have a fixed size, so a cursor also says how much of one to skip.
+    let (of_file, after, mut skip): (u64, String, usize) =
+        cursor.as_deref().map(call::position).transpose()?.unwrap_or_default();
+    let from = Some(v1::HostsPosition { of_file, after });
+    let mut request = v1::ListHostsRequest { stale, at, from, names: Vec::new() };
+    let (limit, mut found, mut next_cursor) = (call::limit(limit)?, Vec::<v1::HostInfo>::new(), None);
+    while next_cursor.is_none()
+        && let Some(from) = request.from.clone()
+    {
+        let page = call.access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        let mut hosts = page.hosts.into_iter().enumerate().skip(std::mem::take(&mut skip));
+        found.extend(hosts.by_ref().take(limit - found.len()).map(|(_, info)| info));
+        next_cursor = hosts.next().map(|(at, _)| match found.last() {
+            Some(v1::HostInfo { host: Some(last), in_file: false }) => {
+                call::cursor(&(u32::MAX, &last.name, 0))
+            }
+            _ => call::cursor(&(from.of_file, from.after, at)),
+        });
+        request.from = page.next;
+    }
+    Ok(Json(Page { items: HostReservation::all(&call.access, stale, found).await?, next_cursor }))
+}
+
+pub(super) async fn find(
+    access: &StoreAccess,
+    name: &str,
+    stale: bool,
+) -> Result<Option<v1::HostInfo>, Problem> {
+    let request = v1::ListHostsRequest { stale, names: vec![name.to_owned()], ..Default::default() };
+    Ok(access.call(async |mut store| store.list_hosts(request.clone()).await).await?.hosts.pop())
+}
+
+fn not_found(name: &str) -> Problem {
+    Problem::not_found(format!("there is no host `{name}`"))
+}
+
+fn etag(info: &v1::HostInfo) -> String {
+    format!("\"{}\"", hex(&Sha256::digest(info.encode_to_vec())[..16]))
+}
+
+async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
+    let Stale { stale } = call.query()?;
+    let info = find(&call.access, call.path(), stale).await?.ok_or_else(|| not_found(call.path()))?;
+    Ok(([(ETAG, etag(&info))], Json(HostReservation::all(&call.access, stale, vec![info]).await?.pop())))
+}
+
+fn is_conditional(call: &Call) -> bool {
+    call.headers.contains_key(IF_MATCH) || call.headers.contains_key(IF_NONE_MATCH)
+}
+
+/// Checks the conditions of a request, and returns the host that met them, for the store to compare when it commits.
+async fn expected(call: &Call) -> Result<Option<v1::Host>, Problem> {
+    if !is_conditional(call) {
+        return Ok(None);
+    }
+    let (name, current) = (call.path(), find(&call.access, call.path(), false).await?);
+    let tag = current.as_ref().map(etag);
+    let matches = |header| {
+        let lists = call.headers.get_all(header).into_iter().flat_map(|value| value.to_str());
+        let mut given = lists.flat_map(|list| list.split(',')).map(str::trim);
+        tag.as_ref().is_some_and(|tag| given.any(|given| given == "*" || given == tag))
+    };
+    if call.headers.contains_key(IF_MATCH) && !matches(IF_MATCH) {
+        return Err(Problem::precondition_failed(format!(
+            "host `{name}` has changed since it was read: read it again"
+        )));
+    }
+    if matches(IF_NONE_MATCH) {
+        return Err(Problem::precondition_failed(format!("host `{name}` already exists")));
+    }
+    Ok(current.and_then(|info| info.host))
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+pub(super) struct HostOutcome {
+    changed: bool,
+    /// Likely mistakes, and why the change is not yet in effect.
+    warnings: Vec<String>,
+}
+
+impl HostOutcome {
+    pub(super) async fn new(
+        access: &StoreAccess,
+        mut answer: v1::ChangeHostsAnswer,
+    ) -> Result<Self, Problem> {
+        let result = answer.results.pop().unwrap_or_default();
+        if result.change() == v1::HostChange::Refused {
+            let detail = reword(&result.refusal);
+            return Err(match result.cause() {
+                HostRefusal::Invalid => Problem::invalid(detail),
+                HostRefusal::LeaseLoss => Problem::new(StatusCode::CONFLICT, "lease_loss", detail),
+                HostRefusal::Modified => Problem::precondition_failed(detail),
+                HostRefusal::Unspecified => Problem::refused(detail),
+            });
+        }
+        let waits = after_change(access, answer.waiting).await;
+        let unknown = || vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()];
+        Ok(Self {
+            changed: result.change() != v1::HostChange::Unchanged,
+            warnings: waits.map_or_else(unknown, |waits| waits.iter().map(WaitView::line).collect()),
+        })
+    }
+}
+
+/// Replaces the names of flags and network file keys with those of this API.
+pub(super) fn reword(message: &str) -> String {
+    message.replace("--allow-lease-loss", "allow_lease_loss=true").replace("link_layer", "mac")
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct PutQuery {
+    /// Accept that a client loses its lease.
+    allow_lease_loss: bool,
+}
+
+async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
+    let (PutQuery { allow_lease_loss }, given) = (call.query()?, call.json::<HostReservation>()?);
+    let mut notation = notation_for(&call.access, false, !given.options.is_null()).await?;
+    let host = given.into_wire(&mut notation, call.path()).map_err(|why| Problem::invalid(reword(&why)))?;
+    let request = v1::PutHostsRequest {
+        hosts: vec![host.clone()],
+        replace: !is_conditional(&call),
+        expected: expected(&call).await?,
+        refuse_lease_loss: !allow_lease_loss,
+    };
+    let answer = call.access.call(async |mut store| store.put_hosts(request.clone()).await).await?;
+    let outcome = HostOutcome::new(&call.access, answer).await;
+    if outcome.is_err() {
+        // Losing a race to create the host is a failed condition too.
+        expected(&call).await?;
+    }
+    let mut outcome = outcome?;
+    outcome.warnings.extend(host_warnings(&call.access, &host).await);
+    Ok(Json(outcome))
+}
+
+async fn delete(call: Call) -> Result<impl IntoResponse, Problem> {
+    let request =
+        v1::RemoveHostsRequest { names: vec![call.path().to_owned()], expected: expected(&call).await? };
+    if is_conditional(&call) && request.expected.is_none() {
+        return Err(not_found(call.path()));
+    }
+    let answer = call.access.call(async |mut store| store.remove_hosts(request.clone()).await).await?;
+    match HostOutcome::new(&call.access, answer).await {
+        Err(_) if find(&call.access, call.path(), false).await?.is_none() => Err(not_found(call.path())),
+        outcome => outcome.map(Json),
+    }
+}

@@ -1,0 +1,136 @@
+//! Imports and exports files of host reservations.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use futures::{TryStreamExt, stream};
+use leasehold_admin::commands::hosts::{self, Difference, ImportOptions, ImportReport, Refusal};
+use leasehold_common::output::LISTED_MAX;
+use leasehold_config::parser::spreadsheet_text;
+use leasehold_proto::v1;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+use super::hosts::{HostReservation, reword};
+use super::spreadsheet;
+use crate::call::{self, Call, Stale};
+use crate::problem::Problem;
+use crate::route::Route;
+
+// An import uses a store node's memory, and other heavy requests wait for it. The command has none of these limits.
+const BYTES_MAX: usize = 8 << 20;
+const COPIED_MAX: usize = 200_000;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new("POST /v1/hosts", "Adds and replaces host reservations from a CSV or JSON file.", import)
+            .calls(&["Admin/PutHosts"])
+            .query::<ImportQuery>()
+            .body::<Vec<HostReservation>>()
+            .accepts("text/csv")
+            .body_max(BYTES_MAX)
+            .returns::<HostImport>(),
+        Route::new("GET /v1/hosts.csv", "Exports the store's host reservations.", export)
+            .calls(&["Admin/ListHosts"])
+            .query::<Stale>()
+            .produces("text/csv"),
+    ]
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct ImportQuery {
+    /// List the changes without making them. This does not check whether clients would lose leases.
+    dry_run: bool,
+    /// Accept that clients lose their leases.
+    allow_lease_loss: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct HostImport {
+    /// Whether anything changed, or would change.
+    changed: bool,
+    dry_run: bool,
+    added: u64,
+    updated: u64,
+    unchanged: u64,
+    /// The number of rows that are not DHCPv6 reservations.
+    skipped: u64,
+    refused_count: usize,
+    /// Up to 10,000 of the refused rows.
+    refused: Vec<Refusal>,
+    warnings: Vec<String>,
+    /// The first 10,000 changes of a dry run.
+    changes: Vec<Difference>,
+}
+
+impl From<ImportReport> for HostImport {
+    fn from(ImportReport { mut totals, changes, warnings, .. }: ImportReport) -> Self {
+        let warning = |text: &String| match text.strip_prefix(" warning: ") {
+            Some(about_file) => about_file.to_owned(),
+            None => format!("line {}", text.replacen(" warning:", "", 1)),
+        };
+        totals.refused.iter_mut().for_each(|row| row.reason = reword(&row.reason));
+        Self {
+            changed: totals.added + totals.changed > 0,
+            dry_run: changes.is_some(),
+            added: totals.added,
+            updated: totals.changed,
+            unchanged: totals.unchanged,
+            skipped: totals.skipped,
+            refused_count: totals.refused_count,
+            refused: totals.refused,
+            warnings: warnings.iter().map(warning).collect(),
+            changes: changes.into_iter().flatten().take(LISTED_MAX).collect(),
+        }
+    }
+}
+
+async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
+    let ImportQuery { dry_run, allow_lease_loss } = call.query()?;
+    let Call { access, body, .. } = call;
+    let options =
+        ImportOptions { file: None, dry_run, copied_max: COPIED_MAX, refuse_lease_loss: !allow_lease_loss };
+    let work = move || -> Result<HostImport, Problem> {
+        let (text, is_guessed) = spreadsheet_text(&body).map_err(Problem::invalid)?;
+        let import = tokio::time::timeout(TIMEOUT, hosts::import(&access, &text, is_guessed, &options));
+        let report = Handle::current().block_on(import).map_err(|_| {
+            let detail =
+                "the import was stopped after a minute; repeat it in parts, or use `leasehold hosts import`";
+            Problem::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail)
+        })?;
+        Ok(report?.into())
+    };
+    let report = call::blocking(work).await??;
+    // An error status, so that a script does not overlook the refused rows.
+    if report.refused_count > 0 && !dry_run {
+        let detail = "some rows were refused, and any others were imported; see `report.refused`";
+        return Err(
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "rows_refused", detail).with("report", report)
+        );
+    }
+    Ok(Json(report))
+}
+
+async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
+    let Stale { stale } = call.query()?;
+    let notation = hosts::notation(&call.access, stale).await?;
+    let start = (call.access, Some(v1::HostsPosition::default()));
+    let pages = stream::try_unfold(start, move |(access, from)| async move {
+        if from.is_none() {
+            return Ok(None);
+        }
+        let request = v1::ListHostsRequest { stale, from, ..Default::default() };
+        let page = access.call(async |mut store| store.list_hosts(request.clone()).await).await;
+        page.map(|page| Some((page.hosts, (access, page.next))))
+    });
+    let rows = pages.map_ok(move |page| {
+        let stored = page.into_iter().filter_map(|info| info.host.filter(|_| !info.in_file));
+        stored.map(|host| hosts::cells(&notation, host)).collect()
+    });
+    spreadsheet::download("hosts.csv", hosts::titles(), rows).await
+}

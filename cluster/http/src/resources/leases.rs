@@ -1,0 +1,350 @@
+//! Lists, exports and ends leases.
+
+use std::net::Ipv6Addr;
+
+use axum::Json;
+use axum::response::IntoResponse;
+use futures::stream;
+use leasehold_admin::commands::hosts::spreadsheet_cell;
+use leasehold_admin::commands::lease::{LeaseView, QuarantineAction, parse_quarantine_ms, parse_with_length};
+use leasehold_admin::selectors::{parse_duid, parse_mac};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::{convert, v1};
+use leasehold_store_formats::search::{Field, Identifiers, Needle};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::spreadsheet;
+use crate::call::{self, Call, Page, Stale};
+use crate::problem::Problem;
+use crate::route::Route;
+
+const COLUMNS: [&str; 16] = [
+    "address",
+    "state",
+    "link",
+    "pool",
+    "host",
+    "duid",
+    "iaid",
+    "mac",
+    "fqdn",
+    "valid_until",
+    "client_last_contact",
+    "frontend",
+    "relay",
+    "interface_id",
+    "remote_id",
+    "subscriber_id",
+];
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new("GET /v1/leases", "Lists leases in address order.", list)
+            .calls(&["Admin/ListLeases"])
+            .query::<Filter>()
+            .query::<Paging>()
+            .returns::<Page<ClientLease>>(),
+        Route::new("GET /v1/leases.csv", "Exports a consistent snapshot of the leases.", export)
+            .calls(&["Admin/PageLeases"])
+            .query::<Filter>()
+            .produces("text/csv"),
+        Route::new("GET /v1/leases/{address}", "Returns the lease that contains an address.", get)
+            .calls(&["Admin/FindLease"])
+            .query::<Stale>()
+            .returns::<ClientLease>(),
+        Route::new(
+            "POST /v1/leases/{address}/end",
+            "Ends a lease. The client finds out at its next Renew.",
+            end,
+        )
+        .calls(&["Admin/EndLease"])
+        .query::<ExpectedClient>()
+        .returns::<ClientLease>(),
+        Route::new(
+            "POST /v1/leases/{address}/quarantine",
+            "Ends a lease and keeps its address out of use.",
+            quarantine,
+        )
+        .calls(&["Admin/QuarantineLease"])
+        .query::<ExpectedClient>()
+        .query::<QuarantineQuery>()
+        .returns::<ClientLease>(),
+        Route::new(
+            "POST /v1/leases/{address}/unquarantine",
+            "Releases an address from quarantine.",
+            unquarantine,
+        )
+        .calls(&["Admin/UnquarantineLease"])
+        .query::<ExpectedClient>()
+        .returns::<ClientLease>(),
+        Route::new(
+            "POST /v1/leases/{address}/free",
+            "Frees a lease, at the risk of a duplicate assignment.",
+            free,
+        )
+        .calls(&["Admin/FreeLease"])
+        .query::<ExpectedClient>()
+        .query::<FreeQuery>()
+        .returns::<ClientLease>(),
+    ]
+}
+
+/// A lease. Times are in RFC 3339 format. Relay identifiers are text if printable, otherwise hex prefixed with `0x`.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ClientLease {
+    /// The address or delegated prefix.
+    address: String,
+    state: String,
+    link: String,
+    pool: Option<String>,
+    /// Whether the lease belongs to a host reservation instead of a pool.
+    fixed: bool,
+    host: Option<String>,
+    duid: String,
+    /// `na` for an address, `pd` for a prefix.
+    ia: &'static str,
+    iaid: u32,
+    mac: Option<String>,
+    fqdn: Option<String>,
+    /// `null` if infinite, like the lifetimes.
+    valid_until: Option<String>,
+    preferred_lifetime_secs: Option<u32>,
+    valid_lifetime_secs: Option<u32>,
+    state_since: Option<String>,
+    client_last_contact: Option<String>,
+    /// The frontend that last changed the lease.
+    frontend: Option<String>,
+    /// Whether the client accepts Reconfigure.
+    reconfigure: bool,
+    in_quarantine: bool,
+    quarantine_until: Option<String>,
+    /// After a restore, why the lease is not known to be current.
+    unconfirmed: Option<&'static str>,
+    relay: Option<String>,
+    link_address: Option<String>,
+    peer_address: Option<Ipv6Addr>,
+    interface_id: Option<String>,
+    remote_id: Option<String>,
+    subscriber_id: Option<String>,
+}
+
+impl ClientLease {
+    pub(super) fn new(info: &v1::LeaseInfo) -> Self {
+        let view = LeaseView::new(info);
+        Self {
+            address: view.lease,
+            state: view.state.to_lowercase().replace('-', "_"),
+            pool: Some(view.pool).filter(|name| !name.is_empty()),
+            peer_address: view.relay_peer_address,
+            link: view.link,
+            fixed: view.fixed,
+            host: view.host,
+            duid: view.duid,
+            ia: view.ia,
+            iaid: view.iaid,
+            mac: view.mac,
+            fqdn: view.fqdn,
+            valid_until: view.valid_until,
+            preferred_lifetime_secs: view.preferred_lifetime_secs,
+            valid_lifetime_secs: view.valid_lifetime_secs,
+            state_since: view.state_since,
+            client_last_contact: view.client_last_contact,
+            frontend: view.frontend,
+            reconfigure: view.reconfigure,
+            in_quarantine: view.in_quarantine,
+            quarantine_until: view.quarantine_until,
+            unconfirmed: view.unconfirmed,
+            relay: view.relay,
+            link_address: view.link_address,
+            interface_id: view.interface_id,
+            remote_id: view.remote_id,
+            subscriber_id: view.subscriber_id,
+        }
+    }
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct Filter {
+    link: String,
+    pool: String,
+    state: Option<State>,
+    /// A MAC address in any common notation.
+    mac: Option<String>,
+    duid: Option<String>,
+    stale: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+enum State {
+    Active = v1::LeaseState::Active as isize,
+    Expired = v1::LeaseState::Expired as isize,
+    Released = v1::LeaseState::Released as isize,
+    PendingFree = v1::LeaseState::PendingFree as isize,
+    Free = v1::LeaseState::Free as isize,
+    FreeBackup = v1::LeaseState::FreeBackup as isize,
+    Abandoned = v1::LeaseState::Abandoned as isize,
+    Reset = v1::LeaseState::Reset as isize,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct Paging {
+    #[schemars(range(min = 1, max = call::LIMIT_MAX))]
+    limit: Option<u32>,
+    cursor: Option<String>,
+}
+
+fn parameter<T>(
+    name: &str,
+    text: Option<String>,
+    parse: fn(&str) -> Result<T, String>,
+) -> Result<Option<T>, Problem> {
+    text.as_deref().map(parse).transpose().map_err(|why| Problem::invalid(format!("{name}: {why}")))
+}
+
+fn selection(call: &Call) -> Result<v1::ListLeasesRequest, Problem> {
+    let Filter { link, pool, state, mac, duid, stale } = call.query()?;
+    let mac = parameter("mac", mac, parse_mac)?.map(|mac| mac.0).unwrap_or_default();
+    let duid = parameter("duid", duid, parse_duid)?.map(|duid| duid.as_bytes().to_vec()).unwrap_or_default();
+    let state = state.map_or(0, |state| state as i32);
+    Ok(v1::ListLeasesRequest { stale, link, pool, duid, state, mac, ..Default::default() })
+}
+
+/// A cursor is the last address of a page, so any node can continue from it.
+async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
+    let Paging { limit, cursor } = call.query()?;
+    let (limit, after) = (call::limit(limit)?, cursor.as_deref().map(call::position).transpose()?);
+    let after = parameter("cursor", after, |text| text.parse::<Prefix>().map_err(|why| why.to_string()))?;
+    let request = v1::ListLeasesRequest { after: after.map(Into::into), ..selection(&call)? };
+    let mac = (!request.mac.is_empty()).then(|| Needle::only(Field::Mac, &request.mac));
+    let is_wanted = |info: &v1::LeaseInfo| {
+        let prefix = info.lease.as_ref().and_then(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
+        prefix > after && mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(info)))
+    };
+    let read = async |sent_max| {
+        let request = v1::ListLeasesRequest { limit: sent_max, ..request.clone() };
+        let page = call.access.call(async |mut store| {
+            let mut stream = store.list_leases(request.clone()).await?.into_inner();
+            let (mut items, mut sent) = (Vec::new(), 0);
+            while let Some(info) = stream.message().await?
+                && items.len() <= limit
+            {
+                sent += 1;
+                items.extend(is_wanted(&info).then(|| ClientLease::new(&info)));
+            }
+            Ok(tonic::Response::new((items, sent)))
+        });
+        page.await
+    };
+    let (mut items, sent) = read(u32::try_from(limit + 1).unwrap_or(0)).await?;
+    // Releases up to 0.2.0 ignore `after` and `mac`, and so reach the limit too early.
+    if items.len() < sent {
+        (items, _) = read(0).await?;
+    }
+    let next_cursor = (items.len() > limit).then(|| call::cursor(&items[limit - 1].address));
+    items.truncate(limit);
+    Ok(Json(Page { items, next_cursor }))
+}
+
+async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
+    let rows = stream::try_unfold(call.access.pages(&selection(&call)?), |mut pages| async move {
+        let page = pages.next().await;
+        page.map(|page| Some((page?.leases.iter().map(cells).collect(), pages)))
+    });
+    spreadsheet::download("leases.csv", COLUMNS, rows).await
+}
+
+fn cells(info: &v1::LeaseInfo) -> [String; COLUMNS.len()] {
+    let lease = json!(ClientLease::new(info));
+    COLUMNS.map(|key| match &lease[key] {
+        Value::Null => String::new(),
+        // In some locales a semicolon starts a new cell, which could be a formula.
+        Value::String(text) => spreadsheet_cell(text.replace(';', "\\x3b")),
+        other => other.to_string(),
+    })
+}
+
+/// The address in the path, with its prefix length or 0.
+fn target(call: &Call) -> Result<(Ipv6Addr, u32), Problem> {
+    parse_with_length(call.path()).map_err(|why| Problem::invalid(format!("`{}`: {why}", call.path())))
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct ExpectedClient {
+    /// Refuse the request if the lease no longer belongs to this client.
+    duid: Option<String>,
+}
+
+pub(super) async fn find(call: &Call, stale: bool) -> Result<v1::LeaseInfo, Problem> {
+    let request = v1::FindLeaseRequest { stale, address: target(call)?.0.octets().to_vec() };
+    let expected = parameter("duid", call.query::<ExpectedClient>()?.duid, parse_duid)?;
+    let info = call.access.call(async |mut store| store.find_lease(request.clone()).await).await?;
+    let holder = info.lease.as_ref().and_then(|lease| Some(lease.binding.as_ref()?.duid.as_slice()));
+    if expected.is_some_and(|duid| holder != Some(duid.as_bytes())) {
+        return Err(Problem::refused(format!("{} is now leased to another client", call.path())));
+    }
+    Ok(info)
+}
+
+async fn check_client(call: &Call) -> Result<(), Problem> {
+    if call.query::<ExpectedClient>()?.duid.is_some() {
+        find(call, false).await?;
+    }
+    Ok(())
+}
+
+async fn get(call: Call) -> Result<Json<ClientLease>, Problem> {
+    Ok(Json(ClientLease::new(&find(&call, call.query::<Stale>()?.stale).await?)))
+}
+
+async fn act(
+    call: &Call,
+    action: impl FnOnce(Ipv6Addr) -> QuarantineAction,
+) -> Result<Json<ClientLease>, Problem> {
+    check_client(call).await?;
+    Ok(Json(ClientLease::new(&action(target(call)?.0).send(&call.access).await?)))
+}
+
+async fn end(call: Call) -> Result<Json<ClientLease>, Problem> {
+    act(&call, |address| QuarantineAction::End { address }).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct QuarantineQuery {
+    /// A duration such as `7d`, or `ever`. The default is the pool's `decline_quarantine`.
+    #[serde(rename = "for")]
+    duration: Option<String>,
+}
+
+async fn quarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
+    let for_ms = parameter("for", call.query::<QuarantineQuery>()?.duration, parse_quarantine_ms)?;
+    act(&call, |address| QuarantineAction::Quarantine { address, for_ms }).await
+}
+
+async fn unquarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
+    act(&call, |address| QuarantineAction::Unquarantine { address }).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct FreeQuery {
+    /// Confirms that no client is using the address.
+    #[serde(default)]
+    confirm: bool,
+}
+
+async fn free(call: Call) -> Result<Json<ClientLease>, Problem> {
+    let (address, prefix_length) = target(&call)?;
+    if !call.query::<FreeQuery>()?.confirm {
+        return Err(Problem::unconfirmed(format!(
+            "if a client is still using {address}, it may be assigned twice"
+        )));
+    }
+    check_client(&call).await?;
+    let request = v1::FreeLeaseRequest { address: address.octets().to_vec(), prefix_length };
+    let freed = call.access.call(async |mut store| store.free_lease(request.clone()).await).await?;
+    Ok(Json(ClientLease::new(&freed)))
+}

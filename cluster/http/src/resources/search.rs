@@ -1,0 +1,142 @@
+//! Searches by any identifier.
+
+use std::net::Ipv6Addr;
+
+use axum::Json;
+use leasehold_admin::commands::find;
+use leasehold_admin::commands::registrations::RegistrationView;
+use leasehold_admin::view::mac_text;
+use leasehold_proto::v1;
+use leasehold_proto::v1::search_result::Record;
+use leasehold_store_formats::history::{ClientView, format_timestamp};
+use leasehold_store_formats::search::Identifiers;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::hosts::HostReservation;
+use super::leases::ClientLease;
+use crate::call::Call;
+use crate::problem::Problem;
+use crate::route::Route;
+
+pub(super) fn routes() -> Vec<Route> {
+    let summary = "Searches leases, registrations, host reservations and the lease history.";
+    vec![
+        Route::new("GET /v1/search", summary, search)
+            .calls(&["Admin/Search"])
+            .query::<SearchQuery>()
+            .returns::<SearchResults>(),
+    ]
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct SearchQuery {
+    /// An address, prefix, MAC address, DUID, DNS name, host name, link name or relay identifier.
+    q: String,
+    /// Also match identifiers that contain the text, which is slower.
+    #[serde(default)]
+    partial: bool,
+    /// The maximum number of results of each kind. The default is 100.
+    #[schemars(range(min = 1, max = 1000))]
+    limit: Option<u32>,
+    #[serde(default)]
+    stale: bool,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct SearchResults {
+    leases: Vec<LeaseMatch>,
+    registrations: Vec<RegistrationMatch>,
+    hosts: Vec<HostReservation>,
+    history: Vec<HistoryMatch>,
+    /// Why the lease history could not be searched.
+    history_error: Option<String>,
+    /// Whether some results are omitted.
+    more: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LeaseMatch {
+    #[serde(flatten)]
+    lease: ClientLease,
+    matched_by: String,
+    partial: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RegistrationMatch {
+    address: Option<Ipv6Addr>,
+    link: String,
+    duid: String,
+    since: Option<String>,
+    valid_until: Option<String>,
+    frontend: Option<String>,
+}
+
+/// A period in which a client had an address. `/v1/history` has the details.
+#[derive(Serialize, JsonSchema)]
+struct HistoryMatch {
+    address: String,
+    duid: String,
+    mac: Option<String>,
+    link: String,
+    from: Option<String>,
+    until: Option<String>,
+    end: String,
+}
+
+impl From<v1::Holding> for HistoryMatch {
+    fn from(holding: v1::Holding) -> Self {
+        let holder = holding.holder.unwrap_or_default();
+        let ClientView { lease: address, duid, link, .. } = (&holder).into();
+        let [from, until] = [holding.from_unix_ms, holding.until_unix_ms].map(format_timestamp);
+        Self {
+            address,
+            duid,
+            mac: mac_text(&Identifiers::of_holder(&holder)),
+            link,
+            from,
+            until,
+            end: holding.end,
+        }
+    }
+}
+
+async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
+    let SearchQuery { q: text, partial, limit, stale } = call.query()?;
+    let limit = limit.unwrap_or(100);
+    if !(1..=1000).contains(&limit) {
+        return Err(Problem::invalid("limit: expected a number from 1 to 1000"));
+    }
+    let answer = find::search(&call.access, &v1::SearchRequest { stale, text, partial, limit }).await?;
+    let (history, mut hosts) = (answer.history.unwrap_or_default(), Vec::new());
+    let mut results = SearchResults {
+        history: history.holdings.into_iter().map(Into::into).collect(),
+        history_error: Some(answer.history_error).filter(|why| !why.is_empty()),
+        more: answer.more || history.more,
+        ..Default::default()
+    };
+    for v1::SearchResult { record, matched_by, partial } in answer.results {
+        match record {
+            Some(Record::Lease(info)) => {
+                results.leases.push(LeaseMatch { lease: ClientLease::new(&info), matched_by, partial })
+            }
+            Some(Record::Registration(info)) => {
+                let RegistrationView { address, link, duid, since, valid_until, frontend, .. } =
+                    RegistrationView::new(&info, answer.cluster_time_ms);
+                results.registrations.push(RegistrationMatch {
+                    address,
+                    link,
+                    duid,
+                    since,
+                    valid_until,
+                    frontend,
+                });
+            }
+            Some(Record::Host(info)) => hosts.push(*info),
+            None => {}
+        }
+    }
+    results.hosts = HostReservation::all(&call.access, stale, hosts).await?;
+    Ok(Json(results))
+}
