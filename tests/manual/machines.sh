@@ -7,7 +7,7 @@ prepare_machines() { # program
     touch "$WORK/bin/leasehold"
     mount --bind "$1" "$WORK/bin/leasehold"
     PATH=$WORK/bin:$PATH:/usr/sbin:/sbin
-    unset LEASEHOLD_LOG LEASEHOLD_CONTEXT XDG_CONFIG_HOME NOTIFY_SOCKET http_proxy HTTP_PROXY all_proxy ALL_PROXY
+    unset LEASEHOLD_LOG LEASEHOLD_CONTEXT XDG_CONFIG_HOME NOTIFY_SOCKET {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
     local link
     for link in eth0 eth1; do
         ip link add "link-$link" up type bridge mcast_snooping 0
