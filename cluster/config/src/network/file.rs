@@ -69,6 +69,17 @@ impl NetworkConfig {
     pub fn check_text(name: &str, text: &str) -> Result<Checked<Self>, ConfigErrors> {
         Checked::read(Source::new(Path::new(name), text), Self::from_source)
     }
+
+    /// Like [`Self::check_text`], for a main file followed by all the files that it includes.
+    pub fn check_files(files: &[v1::SourceFile]) -> Result<Checked<Self>, ConfigErrors> {
+        let mut files = files
+            .iter()
+            .map(|file| Source::new(Path::new(&file.name), file.text.trim_start_matches('\u{feff}')));
+        let main = files.next().ok_or_else(|| {
+            ConfigErrors::for_file(Path::new("files"), "must list at least one file".to_owned())
+        })?;
+        Checked::read(main.with_included(files.collect()), Self::from_source)
+    }
 }
 
 impl Checked<NetworkConfig> {

@@ -7,6 +7,7 @@ mod cascade;
 mod classes;
 pub(crate) mod diff;
 mod dns;
+pub(crate) mod edit;
 pub(crate) mod file;
 pub(crate) mod host_cells;
 pub(crate) mod hosts;

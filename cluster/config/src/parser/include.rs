@@ -15,8 +15,11 @@ const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// Adds the files that `main` includes, directly or indirectly, in depth-first order.
 pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
+    if !main.is_local {
+        return check_sent(main);
+    }
     let mut seen: BTreeSet<PathBuf> = main.path.canonicalize().into_iter().collect();
-    let mut pending = listed(main, &mut seen)?;
+    let mut pending = listed(main, |entry| resolve(main, entry, &mut seen))?;
     pending.reverse();
     let (mut files, mut end) = (Vec::new(), main.text.len());
     while let Some(path) = pending.pop() {
@@ -30,7 +33,7 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
             );
             return Err(ConfigErrors::for_file(&main.path, message));
         }
-        pending.extend(listed(&file, &mut seen)?.into_iter().rev());
+        pending.extend(listed(&file, |entry| resolve(&file, entry, &mut seen))?.into_iter().rev());
         main.warnings.borrow_mut().extend(file.warnings.take());
         files.push(file);
     }
@@ -38,8 +41,33 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
     Ok(())
 }
 
+/// A remote caller expands `include` itself, because only it has the directories. This catches forgotten files.
+fn check_sent(main: &Source) -> Result<(), ConfigErrors> {
+    let refuse = |message: String| Err(ConfigErrors::for_file(&main.path, message));
+    if main.included().len() >= FILES_MAX {
+        return refuse(format!("the included files exceed the limit of {FILES_MAX} files"));
+    }
+    let sent: BTreeSet<_> = main.included().iter().map(|file| file.path.file_name()).collect();
+    let find = |entry: &str| {
+        let is_file = !entry.contains(WILDCARDS) && (entry.ends_with(".toml") || entry.ends_with(".json"));
+        if main.included.get().is_none() || is_file && !sent.contains(&Path::new(entry).file_name()) {
+            return Err(format!(
+                "`{entry}` was not sent; send all files in `files`, or use `leasehold network apply`"
+            ));
+        }
+        Ok(Vec::from_iter((!sent.is_empty()).then(|| entry.into())))
+    };
+    if listed(main, find)?.is_empty() && !sent.is_empty() {
+        return refuse("has no `include`, but other files were sent; put the main file first".to_owned());
+    }
+    main.included().iter().try_for_each(|file| listed(file, find).map(drop))
+}
+
 /// The new files that one file's `include` lists.
-fn listed(file: &Source, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, ConfigErrors> {
+fn listed(
+    file: &Source,
+    mut expand: impl FnMut(&str) -> Result<Vec<PathBuf>, String>,
+) -> Result<Vec<PathBuf>, ConfigErrors> {
     let mut paths = Vec::new();
     // Avoids parsing most files twice. A quoted key can contain escapes.
     if !file.text.contains("include") && !file.text.contains('\\') {
@@ -49,7 +77,7 @@ fn listed(file: &Source, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, C
     if let Some(document) = parse(&problems) {
         let mut root = Table::root(&document, &problems);
         for entry in root.one_or_list("include", |text| Ok(text.to_owned())) {
-            match resolve(file, &entry.value, seen) {
+            match expand(&entry.value) {
                 Ok(found) if found.is_empty() => {
                     root.warning(entry.at, "include", format!("`{}` adds no files", entry.value));
                 }
@@ -63,9 +91,6 @@ fn listed(file: &Source, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, C
 
 /// Expands a file name, directory or pattern.
 fn resolve(file: &Source, entry: &str, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, String> {
-    if !file.is_local {
-        return Err("is supported only on the command line; use `leasehold network apply`".to_owned());
-    }
     if entry.is_empty() || entry.contains("**") {
         return Err("expected a file, a directory, or a pattern without `**`".to_owned());
     }

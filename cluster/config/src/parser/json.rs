@@ -17,7 +17,7 @@ const IGNORED: [&str; 3] = ["$schema", "version", "server_duids"];
 type Error = (usize, String);
 
 /// No TOML document starts with a brace.
-pub(super) fn is_json(text: &str) -> bool {
+pub fn is_json(text: &str) -> bool {
     let mut lines = text.lines().map(str::trim_start);
     lines.find(|line| !line.is_empty() && !is_comment(line)).is_some_and(|line| line.starts_with('{'))
 }

@@ -11,6 +11,7 @@ mod json;
 mod merge;
 mod outline;
 mod problems;
+pub(crate) mod rewrite;
 mod source;
 mod syntax;
 #[cfg(test)]
@@ -20,6 +21,7 @@ pub(crate) use confusables::annotate;
 pub use document::{Located, Table};
 pub(crate) use document::{type_name, without_indices};
 pub(crate) use include::read_includes;
+pub use json::is_json;
 pub(crate) use merge::parse_merged;
 pub use outline::Shape;
 pub use problems::{Checked, Problems};

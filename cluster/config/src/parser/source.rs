@@ -52,6 +52,16 @@ impl Source {
         Self::read_from(path, File::open(path))
     }
 
+    /// A file from a remote caller, and the files that it includes. Nothing is read from the disk.
+    pub(crate) fn with_included(self, mut files: Vec<Self>) -> Self {
+        let mut end = self.text.len();
+        for file in &mut files {
+            file.start = end + 1;
+            end = file.start + file.text.len();
+        }
+        Self { included: files.into(), ..self }
+    }
+
     /// Like [`Self::read`], but `-` is standard input.
     pub fn read_argument(path: &Path) -> Result<Self, ConfigErrors> {
         if path == Path::new("-") {

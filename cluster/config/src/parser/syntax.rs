@@ -142,9 +142,12 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
     found
 }
 
-/// Decodes a file for the editor. As with [`Source::read`], invalid UTF-8 is tolerated only in comments.
+/// Decodes an uploaded file. As with [`Source::read`], invalid UTF-8 is tolerated only in comments.
 pub fn editable_text(bytes: &[u8]) -> Result<String, String> {
     let (text, undecoded) = decode(bytes)?;
+    if undecoded.is_empty() {
+        return Ok(text);
+    }
     let mut source = Source::new(Path::new(""), &text);
     source.undecoded = undecoded;
     let problems = Problems::new(&source);

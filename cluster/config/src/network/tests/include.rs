@@ -66,6 +66,25 @@ fn a_pattern_without_matches_is_a_warning() {
 #[test]
 fn text_from_a_remote_caller_cannot_include_files() {
     for text in ["include = 'Cargo.toml'", r#"{"\u0069nclude": ["Cargo.toml"]}"#] {
-        assert!(errors(text).starts_with("n.toml:1: include: is supported only on the command line"));
+        assert!(errors(text).starts_with("n.toml:1: include: `Cargo.toml` was not sent"));
+    }
+}
+
+#[test]
+fn a_remote_caller_sends_the_included_files() {
+    let check = |include: &str, text: &str| {
+        let files = [("n.toml", format!("frontends = 'a'\n{include}")), ("d/a.toml", text.to_owned())];
+        let files = files.map(|(name, text)| v1::SourceFile { name: name.into(), text });
+        NetworkConfig::check_files(&files).map_err(|errors| errors.to_string())
+    };
+    for include in ["include = 'd'", "include = 'd/*.toml'", "include = '/etc/d/a.toml'"] {
+        assert_eq!(check(include, "[[link]]\nname = 'a'").unwrap().config.network.links.len(), 1);
+    }
+    for (include, text, expected) in [
+        ("", "", "n.toml: has no `include`"),
+        ("include = 'd'", "\na =", "d/a.toml:2: invalid TOML"),
+        ("include = 'd'", "include = '../Cargo.toml'", "d/a.toml:1: include: `../Cargo.toml` was not sent"),
+    ] {
+        assert!(check(include, text).unwrap_err().starts_with(expected), "{expected}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod compact;
 mod diff;
+mod edit;
 mod include;
 mod inheritance;
 mod json;
