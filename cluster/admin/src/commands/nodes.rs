@@ -3,8 +3,6 @@
 //! Each RPC advances a change by one step and is safe to repeat, so a command repeats it until the change is
 //! complete, even across an election.
 
-use std::cell::Cell;
-
 use clap::Subcommand;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
@@ -12,12 +10,10 @@ use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
 use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::members_client::MembersClient;
-use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use serde::Serialize;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::client::{AdminError, Poller, StoreAccess, retry_during_election};
+use crate::client::{AdminError, Poller, StoreAccess, StoreChannel, retry_during_election};
 use crate::confirm;
 use crate::options::GlobalOptions;
 use crate::selectors::hint_if;
@@ -182,7 +178,7 @@ pub(super) async fn run(
     })
 }
 
-pub async fn transfer_leadership(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+async fn transfer_leadership(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
     let request = v1::MoveLeadershipRequest { name: name.to_owned() };
     complete(access, async |mut store| store.move_leadership(request.clone()).await).await
 }
@@ -197,7 +193,7 @@ type ChangeResult = Result<Response<v1::MemberChange>, Status>;
 /// Repeats a call until its change is complete.
 async fn complete(
     access: &StoreAccess,
-    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+    rpc: impl AsyncFn(MembersClient<StoreChannel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, Failure> {
     let (poller, mut changed) = (Poller::start(), false);
     loop {
@@ -213,7 +209,7 @@ async fn complete(
 /// Repeats a dry run until it is known whether there is anything to change.
 async fn check(
     access: &StoreAccess,
-    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+    rpc: impl AsyncFn(MembersClient<StoreChannel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, Failure> {
     let poller = Poller::start();
     loop {
@@ -227,23 +223,10 @@ async fn check(
 
 async fn call(
     access: &StoreAccess,
-    rpc: &impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+    rpc: &impl AsyncFn(MembersClient<StoreChannel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, AdminError> {
     retry_during_election(async || {
-        let is_redirect = Cell::new(false);
-        let result = access.call_on(async |channel| {
-            let result = rpc(MembersClient::new(channel)).await;
-            is_redirect
-                .set(result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)));
-            result
-        });
-        match result.await {
-            // The redirect limit was hit while following a stale leader address.
-            Err(AdminError::Refused { address, message }) if is_redirect.get() => {
-                Err(AdminError::Unavailable { tried: vec![format!("  {address}: {message}")] })
-            }
-            result => result,
-        }
+        access.call_on(async |channel| rpc(MembersClient::new(channel)).await).await
     })
     .await
 }

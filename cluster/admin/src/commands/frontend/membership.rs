@@ -14,40 +14,39 @@ use crate::client::{Poller, StoreAccess, retry_during_election};
 use crate::commands::network::versions::{as_file, fetch_version};
 use crate::confirm;
 
-/// Adds a frontend and returns the value for the `done` field.
-pub(crate) async fn add(
+/// Adds a frontend. Returns whether anything changed, and the value for the `done` field.
+pub async fn add(
     access: &StoreAccess,
     name: &str,
     relationships: &[String],
-) -> Result<&'static str, Failure> {
+    warn: &mut impl FnMut(String),
+) -> Result<(bool, &'static str), Failure> {
     let (version, old) = fetch_active(access).await?;
     let new = with_frontend(old.clone(), name, relationships).map_err(refused)?;
     let is_new = new != old;
     if is_new {
-        apply(access, version, new, format!("frontend {name} added")).await?;
+        apply(access, version, new, format!("frontend {name} added"), warn).await?;
     }
     // A frontend stays drained when it is retired.
     let was_drained = set_draining(access, name, false).await?;
     if !sessions(access).await?.iter().any(|session| session.name == name && session.current && session.live)
     {
-        output::eprint(format_args!(
-            "{name} is not up yet; it will start serving clients once it connects to the store"
-        ));
+        warn(format!("{name} is not up yet; it will start serving clients once it connects to the store"));
     }
     Ok(match (is_new, was_drained) {
-        (true, _) => "added",
-        (false, true) => "serves again",
-        (false, false) => "was added already",
+        (true, _) => (true, "added"),
+        (false, true) => (true, "serves again"),
+        (false, false) => (false, "was added already"),
     })
 }
 
-/// Drains and removes a frontend, and returns the value for the `done` field.
-pub(crate) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Result<&'static str, Failure> {
+/// Fails if the frontend cannot be retired. Returns false if it has been retired already.
+pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, Failure> {
     let ((_, old), all) = (fetch_active(access).await?, sessions(access).await?);
     let new = without_frontend(old.clone(), name, &all).map_err(refused)?;
     if new == old {
         return match all.iter().any(|session| session.name == name) {
-            true => Ok("was retired already"),
+            true => Ok(false),
             false => Err(refused(format!("there is no frontend `{name}`; see `leasehold frontends`"))),
         };
     }
@@ -57,6 +56,14 @@ pub(crate) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Resul
         access.call(async |mut store| store.apply_network(dry_run.clone()).await).await
     })
     .await?;
+    Ok(true)
+}
+
+/// Drains and removes a frontend, and returns the value for the `done` field.
+pub(super) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Result<&'static str, Failure> {
+    if !check_retirement(access, name).await? {
+        return Ok("was retired already");
+    }
     let plan = format!(
         "{name} will return its ranges, hand its clients over to its partners, and be removed from the \
          network configuration."
@@ -70,29 +77,41 @@ pub(crate) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Resul
     result.map(|()| "retired")
 }
 
-/// Waits until the frontend has returned its ranges and reported its leases, then removes it from the network.
 async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Failure> {
     let poller = Poller::start();
-    let all = loop {
-        let all = sessions(access).await?;
-        let Some(own) = all.iter().find(|session| session.name == name && session.current) else { break all };
-        let (ranges, dirty) = (own.ranges_granted, own.dirty_leases);
-        if own.closed || ranges == 0 && dirty == 0 {
-            break all;
+    while let Some(reason) =
+        remove_if_drained(access, name, poller.election_timeout_elapsed(), &mut output::eprint).await?
+    {
+        poller.wait(&reason).await?;
+    }
+    Ok(())
+}
+
+/// Removes the frontend from the network if it has returned its ranges and reported its leases. Otherwise returns what
+/// is outstanding.
+pub async fn remove_if_drained(
+    access: &StoreAccess,
+    name: &str,
+    allow_down: bool,
+    warn: &mut impl FnMut(String),
+) -> Result<Option<String>, Failure> {
+    let all = sessions(access).await?;
+    if let Some(own) = all.iter().find(|session| session.name == name && session.current && !session.closed)
+        && (own.ranges_granted > 0 || own.dirty_leases > 0)
+    {
+        if own.live || !allow_down {
+            let (ranges, dirty) = (own.ranges_granted, own.dirty_leases);
+            return Ok(Some(format!("{name} still has {ranges} ranges and {dirty} unreported leases")));
         }
-        if !own.live && poller.election_timeout_elapsed() {
-            output::eprint(format_args!(
-                "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
-                 then run `leasehold frontend remove {name} --i-made-sure`"
-            ));
-            break all;
-        }
-        poller.wait(&format!("{name} still has {ranges} ranges and {dirty} unreported leases")).await?;
-    };
+        warn(format!(
+            "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
+             then run `leasehold frontend remove {name} --i-made-sure`"
+        ));
+    }
     // A partner may have failed meanwhile.
     let (version, old) = fetch_active(access).await?;
     let new = without_frontend(old, name, &all).map_err(refused)?;
-    apply(access, version, new, format!("frontend {name} retired")).await
+    apply(access, version, new, format!("frontend {name} retired"), warn).await.map(|()| None)
 }
 
 /// Adds the frontend as the secondary of `relationships`. If none are given, adds it to `[auto]`, or else to every
@@ -217,7 +236,7 @@ async fn sessions(access: &StoreAccess) -> Result<Vec<v1::FrontendInfo>, Failure
 }
 
 /// Returns whether the state changed.
-async fn set_draining(access: &StoreAccess, name: &str, on: bool) -> Result<bool, Failure> {
+pub async fn set_draining(access: &StoreAccess, name: &str, on: bool) -> Result<bool, Failure> {
     let request = v1::DrainFrontendRequest { frontend: name.to_owned(), on };
     let drain = async || access.call(async |mut store| store.drain_frontend(request.clone()).await).await;
     Ok(retry_during_election(drain).await?.changed)
@@ -228,6 +247,7 @@ async fn apply(
     version: u64,
     network: v1::Network,
     note: String,
+    warn: &mut impl FnMut(String),
 ) -> Result<(), Failure> {
     let request = v1::ApplyNetworkRequest {
         network: Some(network),
@@ -237,8 +257,8 @@ async fn apply(
     };
     let apply = async || access.call(async |mut store| store.apply_network(request.clone()).await).await;
     let response = retry_during_election(apply).await?;
-    response.warnings.iter().for_each(output::eprint);
-    output::eprint(format_args!(
+    response.warnings.into_iter().for_each(&mut *warn);
+    warn(format!(
         "Network version {} is active. Update your network file to match, or the next `apply` will undo \
          this change; `leasehold network diff FILE` shows the differences.",
         response.version

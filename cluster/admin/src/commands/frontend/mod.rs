@@ -1,6 +1,6 @@
 //! `leasehold frontend`: adds, drains, retires or removes a frontend, or declares it down.
 
-mod membership;
+pub mod membership;
 
 use clap::Subcommand;
 use leasehold_common::exit::Failure;
@@ -120,9 +120,11 @@ pub(super) async fn run(
             };
             (frontend, done, Vec::new())
         }
-        FrontendAction::Add { frontend, relationship } => {
-            (frontend, membership::add(access, frontend, relationship).await?, Vec::new())
-        }
+        FrontendAction::Add { frontend, relationship } => (
+            frontend,
+            membership::add(access, frontend, relationship, &mut output::eprint).await?.1,
+            Vec::new(),
+        ),
         FrontendAction::Retire { frontend, yes } => {
             (frontend, membership::retire(access, frontend, *yes).await?, Vec::new())
         }

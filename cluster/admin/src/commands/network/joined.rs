@@ -6,7 +6,7 @@ use leasehold_proto::v1;
 use crate::client::{AdminError, StoreAccess};
 
 /// Adds such frontends to `file`, and returns a note for each.
-pub(super) async fn keep(
+pub async fn keep(
     access: &StoreAccess,
     file: &mut v1::Network,
     active: Option<&v1::Network>,

@@ -24,10 +24,10 @@ use leasehold_proto::v1;
 use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 use apply::{ApplyOptions, apply};
+pub use joined::keep as keep_joined;
 pub use plan::{Plan, active_network};
-pub use source::source_files;
-use versions::as_file;
-pub use versions::{as_text, config_error, fetch_version, require_valid};
+pub use source::{source_files, stored as stored_source};
+pub use versions::{as_file, as_text, config_error, fetch_version, require_valid};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkAction {
@@ -129,7 +129,7 @@ pub(super) async fn run(
         NetworkAction::Rollback { version, how } => {
             let file = as_file(&fetch_version(access, *version, false).await?)?;
             let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
-            apply(global, access, &file, source::stored(access, *version).await?, how, note).await
+            apply(global, access, &file, source::stored(access, *version, false).await?, how, note).await
         }
         NetworkAction::Show { version, source: true } => {
             source::show(global, access, version.unwrap_or(0)).await

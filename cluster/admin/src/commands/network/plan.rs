@@ -153,7 +153,7 @@ impl Plan {
         refuse_lease_loss: bool,
     ) -> Result<AppliedView, Failure> {
         // A second request would only add a record to the audit log.
-        if self.change.unchanged && !self.change.source_changed {
+        if !self.change.is_changed() {
             return Ok(AppliedView { dry_run: false, ..self.change });
         }
         let expected_version = confirmed_version.unwrap_or(self.request.expected_version);

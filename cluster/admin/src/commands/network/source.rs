@@ -25,9 +25,15 @@ async fn fetch(access: &StoreAccess, version: u64, stale: bool) -> Result<v1::Ne
 }
 
 /// A version's files. Empty if it has none, or if the store runs an older release.
-pub(super) async fn stored(access: &StoreAccess, version: u64) -> Result<Vec<v1::SourceFile>, AdminError> {
-    match fetch(access, version, false).await {
-        Err(AdminError::NotFound { .. } | AdminError::Refused { .. }) => Ok(Vec::new()),
+pub async fn stored(
+    access: &StoreAccess,
+    version: u64,
+    stale: bool,
+) -> Result<Vec<v1::SourceFile>, AdminError> {
+    match fetch(access, version, stale).await {
+        Err(AdminError::NotFound { .. } | AdminError::Refused { code: tonic::Code::Unimplemented, .. }) => {
+            Ok(Vec::new())
+        }
         result => result.map(|source| source.files),
     }
 }

@@ -29,7 +29,7 @@ pub fn as_text(stored: &v1::Network) -> Result<String, Failure> {
 }
 
 /// A version as if it were read from a file.
-pub(crate) fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
+pub fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
     NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(config_error)
 }
 

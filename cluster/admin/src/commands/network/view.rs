@@ -53,6 +53,17 @@ pub(super) struct PoolChangeView {
 }
 
 impl AppliedView {
+    /// Whether the configuration or its source text differs from the active one.
+    pub fn is_changed(&self) -> bool {
+        !self.unchanged || self.source_changed
+    }
+
+    /// The warnings and pending reservations that became known only by applying the change.
+    pub fn late_notes(&self) -> impl Iterator<Item = String> {
+        let waits = self.waits.as_deref().filter(|all| !all.is_empty());
+        self.late_warnings.iter().cloned().chain(waits.map(waits::summary))
+    }
+
     pub(super) fn new(response: &v1::ApplyNetworkAnswer, dry_run: bool) -> Self {
         let change = |change: &v1::PoolChange| PoolChangeView {
             pool: change.pool.clone(),
@@ -77,7 +88,7 @@ impl AppliedView {
 }
 
 /// A version of the network that an operator applied.
-pub fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
+pub(super) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
     let about = info.about.clone().unwrap_or_default();
     JsonRecord(vec![
         ("version", info.version.into()),
@@ -93,7 +104,7 @@ pub(super) fn format_utc(unix_ms: u64) -> Option<String> {
     OffsetDateTime::from_unix_timestamp(secs).ok()?.format(&Rfc3339).ok()
 }
 
-pub fn applied(view: &AppliedView) -> String {
+pub(super) fn applied(view: &AppliedView) -> String {
     let version = view.version;
     let result = match (view.unchanged, view.dry_run) {
         (true, false) if view.source_changed => {

@@ -1,0 +1,220 @@
+//! The network as a whole: its configuration, its source and its versions.
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use leasehold_admin::commands::network::{
+    active_network, as_file, fetch_version, require_valid, source_files, stored_source,
+};
+use leasehold_config::parser::{Checked, editable_text, is_json};
+use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, network_view};
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+use schemars::JsonSchema;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::network_change::{
+    Draft, NetworkChange, NetworkFile, PROBLEMS_MAX, Source, Tag, apply, change_route, differences,
+};
+use crate::call::{Call, Stale, blocking};
+use crate::problem::Problem;
+use crate::route::Route;
+
+/// The largest source that the store keeps, with room for JSON's escapes. Parsing takes many times as much memory on
+/// a store node, so larger networks are left to the command line.
+const BODY_MAX: usize = 5 << 20;
+const NAME_MAX: usize = 255;
+
+pub(super) fn routes() -> Vec<Route> {
+    let read =
+        |route: Route| route.calls(&["Admin/ShowNetwork"]).query::<Stale>().returns::<Map<String, Value>>();
+    let upload = |route: Route| route.body::<NetworkUpload>().accepts("application/toml").body_max(BODY_MAX);
+    vec![
+        read(Route::new(
+            "GET /v1/network",
+            "Returns the network as a JSON network file, with defaults.",
+            get,
+        )),
+        change_route(upload(Route::new("PUT /v1/network", "Applies a network file in TOML or JSON.", put))),
+        Route::new("GET /v1/network/source", "Returns the network's files, with their comments.", source)
+            .calls(&["Admin/ShowNetworkSource"])
+            .query::<SourceQuery>()
+            .returns::<NetworkFiles>()
+            .produces("text/plain"),
+        upload(Route::new(
+            "POST /v1/network/check",
+            "Lists the errors and warnings in a network file.",
+            check,
+        ))
+        .calls(&["Admin/ShowNetwork"])
+        .query::<CheckQuery>()
+        .returns::<NetworkCheck>(),
+        read(Route::new(
+            "GET /v1/network/versions/{version}",
+            "Returns a version of the network.",
+            get_version,
+        )),
+        change_route(Route::new(
+            "POST /v1/network/versions/{version}/rollback",
+            "Reapplies an earlier version.",
+            rollback,
+        )),
+    ]
+}
+
+/// A network file. If it uses `include`, an object with only `files` instead.
+#[derive(Deserialize, JsonSchema)]
+struct NetworkUpload {
+    /// The main file, followed by all the files that it includes.
+    #[schemars(with = "Option<Vec<NetworkFile>>")]
+    files: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize, JsonSchema, Serialize)]
+#[serde(deny_unknown_fields)]
+struct NetworkFiles {
+    #[serde(default)]
+    version: u64,
+    /// The main file, followed by all the files that it includes.
+    files: Vec<NetworkFile>,
+    /// True if this version was not applied from a file, so that the text was generated.
+    #[serde(default)]
+    generated: bool,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct SourceQuery {
+    /// The default, 0, selects the active version.
+    version: u64,
+    /// Returns the file itself instead of JSON. The network must not use `include`.
+    raw: bool,
+    /// Allows a possibly outdated answer, which needs no quorum.
+    stale: bool,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct CheckQuery {
+    /// Also compares the file with the active network.
+    diff: bool,
+}
+
+#[derive(JsonSchema, Serialize)]
+struct NetworkCheck {
+    valid: bool,
+    /// Errors first, then warnings.
+    problems: Vec<FileProblem>,
+    /// The number of problems that are not listed.
+    more: usize,
+    /// One sentence per change, if requested and if there is an active network.
+    differences: Option<Vec<String>>,
+}
+
+#[derive(JsonSchema, Serialize)]
+struct FileProblem {
+    file: String,
+    /// 0 if the problem concerns the whole file.
+    line: usize,
+    field: String,
+    message: String,
+    is_warning: bool,
+}
+
+async fn get(call: Call) -> Result<Response, Problem> {
+    show(&call, 0).await
+}
+
+async fn get_version(call: Call) -> Result<Response, Problem> {
+    show(&call, version(&call)?).await
+}
+
+fn version(call: &Call) -> Result<u64, Problem> {
+    let version = call.path().parse().ok().filter(|version| *version > 0);
+    version.ok_or_else(|| Problem::invalid("the version must be a number from /v1/network/versions"))
+}
+
+async fn show(call: &Call, version: u64) -> Result<Response, Problem> {
+    let stored = fetch_version(&call.access, version, call.query::<Stale>()?.stale).await?;
+    blocking(move || {
+        let view = network_view(&require_valid(Network::from_wire(&stored))?);
+        Ok((Tag { version: stored.version, source: None }.header(), Json(view)).into_response())
+    })
+    .await?
+}
+
+async fn source(call: Call) -> Result<Response, Problem> {
+    let SourceQuery { version, raw, stale } = call.query()?;
+    let Source { mut files, is_generated: generated, tag } =
+        Source::fetch(&call.access, version, stale).await?;
+    match (raw, files.len()) {
+        (true, 1) => Ok((tag.header(), files.remove(0).text).into_response()),
+        (true, count) => Err(Problem::refused(format!("the network has {count} files; omit `raw`"))),
+        (false, _) => {
+            let files = NetworkFile::list(files);
+            Ok((tag.header(), Json(NetworkFiles { version: tag.version, files, generated })).into_response())
+        }
+    }
+}
+
+/// Validates the body. Its content decides the format, because `curl -T` sends no media type.
+async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors>, Problem> {
+    let body = call.body.clone();
+    blocking(move || {
+        let text = editable_text(&body).map_err(Problem::invalid)?;
+        if !is_json(&text) {
+            return Ok(NetworkConfig::check_text("network.toml", &text));
+        }
+        if !matches!(serde_json::from_str(&text), Ok(NetworkUpload { files: Some(_) })) {
+            return Ok(NetworkConfig::check_text("network.json", &text));
+        }
+        let NetworkFiles { files, .. } = serde_json::from_str(&text).map_err(Problem::invalid)?;
+        // Every error repeats the name.
+        if files.iter().any(|file| file.name.len() > NAME_MAX) {
+            return Err(Problem::invalid(format!("files: a name exceeds the limit of {NAME_MAX} bytes")));
+        }
+        let files = files.into_iter().map(|NetworkFile { name, text }| v1::SourceFile { name, text });
+        Ok(NetworkConfig::check_files(&Vec::from_iter(files)))
+    })
+    .await?
+}
+
+async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
+    apply(&call, async || {
+        let file = read(&call).await?.map_err(Problem::invalid)?;
+        Ok(Draft { source: source_files(&file), file, note: String::new(), edit: None })
+    })
+    .await
+}
+
+async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
+    let version = version(&call)?;
+    apply(&call, async || {
+        let stored = fetch_version(&call.access, version, false).await?;
+        let file = blocking(move || as_file(&stored)).await??;
+        let source = stored_source(&call.access, version, false).await?;
+        Ok(Draft { file, source, note: format!("rollback to version {version}"), edit: None })
+    })
+    .await
+}
+
+async fn check(call: Call) -> Result<Json<NetworkCheck>, Problem> {
+    let (CheckQuery { diff }, file) = (call.query()?, read(&call).await?);
+    let mut all = Vec::from_iter(file.as_ref().map_or_else(|errors| &errors.0, |file| &file.warnings));
+    all.sort_by_key(|problem| problem.is_warning);
+    let problems = all.iter().take(PROBLEMS_MAX).map(|&problem| {
+        let ConfigError { file, line, field, message, is_warning } = problem.clone();
+        FileProblem { file: file.display().to_string(), line, field, message, is_warning }
+    });
+    let more = all.len().saturating_sub(PROBLEMS_MAX);
+    let mut result =
+        NetworkCheck { valid: file.is_ok(), problems: problems.collect(), more, differences: None };
+    if diff
+        && let Ok(file) = file
+        && let Some(active) = active_network(&call.access).await?
+    {
+        result.differences = differences(&call.access, active, file, false).await?;
+    }
+    Ok(Json(result))
+}

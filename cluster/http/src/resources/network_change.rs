@@ -1,0 +1,295 @@
+//! What changes to the network share: the source that they start from, preconditions, and the guard against lease
+//! loss.
+
+use axum::Json;
+use axum::http::{HeaderName, StatusCode, header};
+use leasehold_admin::client::StoreAccess;
+use leasehold_admin::commands::network::{Plan, as_text, fetch_version, keep_joined, stored_source, view};
+use leasehold_common::exit::Failure;
+use leasehold_config::parser::Checked;
+use leasehold_config::{NetworkConfig, compare, resolve_against};
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+use prost::Message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+
+use crate::call::{Call, blocking};
+use crate::problem::Problem;
+use crate::route::Route;
+
+/// How often a change is tried while other callers keep changing the network.
+const ATTEMPTS_MAX: u32 = 20;
+/// Later errors often follow from the first ones and would bury them.
+pub(super) const PROBLEMS_MAX: usize = 200;
+
+#[derive(Deserialize, JsonSchema, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NetworkFile {
+    /// Relative to the main file's directory.
+    pub(super) name: String,
+    pub(super) text: String,
+}
+
+impl NetworkFile {
+    pub(super) fn list(files: Vec<v1::SourceFile>) -> Vec<Self> {
+        files.into_iter().map(|v1::SourceFile { name, text }| Self { name, text }).collect()
+    }
+}
+
+/// The files that describe a version.
+pub(super) struct Source {
+    pub(super) files: Vec<v1::SourceFile>,
+    pub(super) is_generated: bool,
+    pub(super) tag: Tag,
+}
+
+impl Source {
+    /// 0 selects the active version.
+    pub(super) async fn fetch(access: &StoreAccess, version: u64, stale: bool) -> Result<Self, Problem> {
+        let network = fetch_version(access, version, stale).await?;
+        let mut files = stored_source(access, version, stale).await?;
+        let tag = Tag { version: network.version, source: Some(digest(&files)) };
+        if files.is_empty() && version == 0 {
+            files = earlier_source(access, network.clone(), stale).await?;
+        }
+        let is_generated = files.is_empty();
+        if is_generated {
+            let text = blocking(move || as_text(&network)).await??;
+            files.push(v1::SourceFile { name: "network.toml".to_owned(), text });
+        }
+        Ok(Self { files, is_generated, tag })
+    }
+}
+
+/// The latest source, if it still describes the network. A frontend that joins creates a version without one.
+async fn earlier_source(
+    access: &StoreAccess,
+    active: v1::Network,
+    stale: bool,
+) -> Result<Vec<v1::SourceFile>, Problem> {
+    let request = v1::ListNetworkVersionsRequest { stale };
+    let versions = match access.call(async |mut store| store.list_network_versions(request).await).await {
+        Err(error) if error.code() == tonic::Code::Unimplemented => Vec::new(),
+        response => response?.versions,
+    };
+    for info in versions.iter().rev() {
+        let files = stored_source(access, info.version, stale).await?;
+        if files.is_empty() {
+            continue;
+        }
+        let (Ok(file), files) = blocking(move || (NetworkConfig::check_files(&files), files)).await? else {
+            break;
+        };
+        let is_current = differences(access, active, file, stale).await?.is_some_and(|all| all.is_empty());
+        return Ok(if is_current { files } else { Vec::new() });
+    }
+    Ok(Vec::new())
+}
+
+/// What a file would change, without the dry run that only admins may request. `None` if that cannot be determined.
+pub(super) async fn differences(
+    access: &StoreAccess,
+    active: v1::Network,
+    file: Checked<NetworkConfig>,
+    stale: bool,
+) -> Result<Option<Vec<String>>, Problem> {
+    let mut new = file.config.to_wire();
+    keep_joined(access, &mut new, Some(&active), stale).await?;
+    blocking(move || {
+        let found = compare(&Network::from_wire(&active).ok()?, &resolve_against(&active, new).ok()?);
+        Some(found.into_iter().map(|difference| difference.text).collect())
+    })
+    .await
+}
+
+/// An entity tag.
+pub(super) struct Tag {
+    pub(super) version: u64,
+    /// A digest of the stored source, since editing comments creates no version.
+    pub(super) source: Option<String>,
+}
+
+impl Tag {
+    pub(super) fn header(&self) -> [(HeaderName, String); 1] {
+        let source = self.source.as_ref().map(|digest| format!("-{digest}")).unwrap_or_default();
+        [(header::ETAG, format!("\"{}{source}\"", self.version))]
+    }
+
+    /// The tag in `If-Match`, unless that is absent or `*`.
+    fn required(call: &Call) -> Result<Option<Self>, Problem> {
+        let Some(value) = call.headers.get(header::IF_MATCH).filter(|value| *value != "*") else {
+            return Ok(None);
+        };
+        let text = value.to_str().unwrap_or_default().trim_matches('"');
+        let (version, source) = text.split_once('-').map_or((text, None), |(a, b)| (a, Some(b.to_owned())));
+        match version.parse() {
+            Ok(version @ 1..) => Ok(Some(Self { version, source })),
+            _ => Err(Problem::precondition_failed("If-Match must be one ETag of the network, or `*`")),
+        }
+    }
+}
+
+fn digest(files: &[v1::SourceFile]) -> String {
+    let mut hash = Sha256::new();
+    files.iter().for_each(|file| hash.update(file.encode_length_delimited_to_vec()));
+    data_encoding::HEXLOWER.encode(&hash.finalize()[..8])
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct ChangeQuery {
+    /// Reports the differences and their effects without changing anything.
+    dry_run: bool,
+    /// Allows a change through which clients lose their leases or their server.
+    allow_lease_loss: bool,
+    /// The reason for the change, shown in the list of versions.
+    note: Option<String>,
+    /// Applies only the changes for this relationship.
+    only: Option<String>,
+}
+
+#[derive(JsonSchema, Serialize)]
+pub(super) struct NetworkChange {
+    /// Whether the configuration or its source text changes.
+    changed: bool,
+    dry_run: bool,
+    /// The version that is active, or would be.
+    version: u64,
+    /// The version that it replaces, or 0.
+    based_on: u64,
+    /// One sentence per change. Null for the first network.
+    differences: Option<Vec<String>>,
+    /// What clients will notice.
+    effects: Vec<String>,
+    warnings: Vec<String>,
+    /// Whether the change requires `allow_lease_loss`.
+    disruptive: bool,
+    /// The edited source, in a dry run for a link.
+    files: Option<Vec<NetworkFile>>,
+}
+
+/// A valid network that a request wants to apply.
+pub(super) struct Draft {
+    pub(super) file: Checked<NetworkConfig>,
+    pub(super) source: Vec<v1::SourceFile>,
+    /// Used if the request has no note.
+    pub(super) note: String,
+    pub(super) edit: Option<Edit>,
+}
+
+/// What an edit of a link started from.
+pub(super) struct Edit {
+    pub(super) base: Source,
+    pub(super) existed: bool,
+}
+
+/// Describes a route whose handler calls [`apply`].
+pub(super) fn change_route(route: Route) -> Route {
+    route.calls(&["Admin/ApplyNetwork"]).query::<ChangeQuery>().returns::<NetworkChange>().conditional()
+}
+
+/// Applies a draft. If another change gets in between, starts again, unless the caller requires a version.
+pub(super) async fn apply(
+    call: &Call,
+    draft: impl AsyncFn() -> Result<Draft, Problem>,
+) -> Result<Json<NetworkChange>, Problem> {
+    // Concurrent changes would only make each other start again, and each holds several copies of the network.
+    static TURN: Mutex<()> = Mutex::const_new(());
+    let (query, required) = (call.query()?, Tag::required(call)?);
+    let _turn = TURN.lock().await;
+    for _ in 0..ATTEMPTS_MAX {
+        if let Some(change) = attempt(call, &query, required.as_ref(), draft().await?).await? {
+            return Ok(Json(change));
+        }
+        if required.is_some() {
+            return Err(Problem::precondition_failed(
+                "the network has changed since you read it; read it again and repeat your edit",
+            ));
+        }
+    }
+    Err(Problem::refused("other callers keep changing the network; try again"))
+}
+
+/// Returns `None` if the network is not the expected one.
+async fn attempt(
+    call: &Call,
+    query: &ChangeQuery,
+    required: Option<&Tag>,
+    draft: Draft,
+) -> Result<Option<NetworkChange>, Problem> {
+    let (access, Draft { file, mut source, note, edit }) = (&call.access, draft);
+    let base = edit.as_ref().map(|edit| &edit.base);
+    let files = (query.dry_run && edit.is_some()).then(|| NetworkFile::list(source.clone()));
+    let mut warnings = Vec::new();
+    match base {
+        Some(base) if base.files == source => source.clear(),
+        Some(base) if base.is_generated => warnings.push(format!(
+            "version {} was not applied from a file, so its source was generated without comments",
+            base.tag.version
+        )),
+        _ => {}
+    }
+    let tags = || required.into_iter().chain(base.map(|base| &base.tag));
+    let version = tags().next().map_or(0, |tag| tag.version);
+    let plan =
+        Plan::new(access, &file, source, version, query.only.as_deref(), query.note.clone().unwrap_or(note));
+    let Some(plan) = unless_outdated(plan.await)? else { return Ok(None) };
+    // The store saves a source after its version. The plan's dry run has waited for that.
+    for expected in tags().filter_map(|tag| tag.source.as_ref()) {
+        if digest(&stored_source(access, 0, false).await?) != *expected {
+            return Ok(None);
+        }
+    }
+    match &edit {
+        Some(edit) => check_existence(call, &format!("link `{}`", call.path()), edit.existed)?,
+        None => check_existence(call, "the network", plan.based_on > 0)?,
+    }
+    warnings.extend(plan.warnings.iter().cloned());
+    warnings.extend(plan.file_warnings.iter().take(PROBLEMS_MAX).map(ToString::to_string));
+    let mut change = NetworkChange {
+        changed: plan.change.is_changed(),
+        dry_run: query.dry_run,
+        version: plan.change.version,
+        based_on: plan.based_on,
+        differences: plan.change.differences.clone(),
+        effects: view::effects(&plan.change).collect(),
+        warnings,
+        disruptive: plan.is_disruptive,
+        files,
+    };
+    if query.dry_run {
+        return Ok(Some(change));
+    }
+    if change.disruptive && !query.allow_lease_loss {
+        let detail = "clients would lose their leases or their server. Nothing was changed; review the change \
+                      with dry_run=true, and add allow_lease_loss=true if this is intended";
+        return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail).with("effects", change.effects));
+    }
+    let applied = plan.apply(access, Some(change.based_on), !query.allow_lease_loss).await;
+    Ok(unless_outdated(applied)?.map(|applied| {
+        change.warnings.extend(applied.late_notes());
+        NetworkChange { changed: applied.is_changed(), version: applied.version, ..change }
+    }))
+}
+
+fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.code == Some(tonic::Code::Aborted.into()) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn check_existence(call: &Call, subject: &str, exists: bool) -> Result<(), Problem> {
+    match call.headers.get(header::IF_NONE_MATCH) {
+        Some(value) if value != "*" => Err(Problem::invalid("If-None-Match must be `*`")),
+        Some(_) if exists => Err(Problem::precondition_failed(format!("{subject} exists already"))),
+        // An ETag covers the whole network, so it can also guard the creation of a link.
+        _ if !exists && call.headers.get(header::IF_MATCH).is_some_and(|value| value == "*") => {
+            Err(Problem::precondition_failed(format!("{subject} does not exist; omit If-Match to create it")))
+        }
+        _ => Ok(()),
+    }
+}

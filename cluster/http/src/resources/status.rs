@@ -1,0 +1,45 @@
+//! The state of the cluster, with the health model's findings.
+
+use axum::Json;
+use leasehold_admin::health::{self, Finding, Snapshot};
+use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use crate::call::{Call, Stale};
+use crate::derived::Wire;
+use crate::problem::Problem;
+use crate::route::Route;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(
+            "GET /v1/status",
+            "Returns the leader, lease counts, relationships and health findings.",
+            get,
+        )
+        .calls(&["Admin/Status"])
+        .query::<Stale>()
+        .returns::<Status>(),
+    ]
+}
+
+#[derive(JsonSchema, Serialize)]
+struct Status {
+    #[serde(flatten)]
+    status: Wire<v1::StatusAnswer>,
+    /// The problems, most urgent first. Each has `code`, `severity`, `check`, `problem`, `details` and `remedy`.
+    #[schemars(with = "Vec<Map<String, Value>>")]
+    findings: Vec<Finding>,
+}
+
+async fn get(call: Call) -> Result<Json<Status>, Problem> {
+    let mut cluster = Snapshot::fetch(&call.access, call.query::<Stale>()?.stale).await?;
+    // On a store node these describe the node's certificate, which the status already covers.
+    if call.access.security().identity().is_some_and(|own| own.role() == Role::Store) {
+        cluster.profile.clear();
+    }
+    Ok(Json(Status { findings: health::assess(&cluster), status: Wire(cluster.status) }))
+}
