@@ -93,13 +93,21 @@ pub enum Command {
     },
     /// Removes hosts from the store by name.
     RemoveHosts(Vec<String>),
+    /// Replaces or removes a host, unless it has changed since it was read.
+    SwapHost(Box<v1::SwapHost>),
     /// Imports leases assigned by another server.
     ImportLeases(v1::ImportLeases),
     /// Records the results of DNS updates.
     NameResults(Vec<v1::NameResult>),
     /// Retries or abandons DNS updates.
     RetryNames(v1::RepeatNames),
-    /// Creates, uses or revokes a join token, or revokes certificates.
+    /// Adds a hook or changes its settings.
+    PutHook(v1::HookSettings),
+    /// Removes a hook and its queue, by name.
+    RemoveHook(String),
+    /// Removes delivered and abandoned events from a hook's queue.
+    HookResults(v1::HookResults),
+    /// Creates, uses or revokes a token, or revokes certificates.
     Credentials(Box<v1::ChangeCredentials>),
     /// Adds events to the journal.
     RecordEvents(Vec<v1::EventRow>),
@@ -269,6 +277,10 @@ impl Command {
             Body::NoteEvents(v1::NoteEvents { events }) => Self::RecordEvents(events),
             Body::NoteCalls(v1::NoteCalls { records }) => Self::RecordCalls(records),
             Body::Quarantine(request) => Self::Quarantine(QuarantineRequest::from_wire(&request)?),
+            Body::SwapHost(swap) => Self::SwapHost(swap),
+            Body::PutHook(settings) => Self::PutHook(settings),
+            Body::RemoveHook(name) => Self::RemoveHook(name),
+            Body::HookResults(results) => Self::HookResults(results),
             Body::Credentials(change) => Self::Credentials(change),
             Body::Respread(v1::Respread {}) => Self::Rebalance,
             Body::KeepSecret(secret) => Self::InitSecret((&secret).try_into()?),
@@ -348,6 +360,10 @@ impl Command {
             Self::RecordEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
             Self::RecordCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
             Self::Quarantine(request) => Body::Quarantine(request.to_wire()),
+            Self::SwapHost(swap) => Body::SwapHost(swap.clone()),
+            Self::PutHook(settings) => Body::PutHook(settings.clone()),
+            Self::RemoveHook(name) => Body::RemoveHook(name.clone()),
+            Self::HookResults(results) => Body::HookResults(results.clone()),
             Self::Credentials(change) => Body::Credentials(change.clone()),
             Self::Rebalance => Body::Respread(v1::Respread {}),
             Self::InitSecret(secret) => Body::KeepSecret(secret.into()),

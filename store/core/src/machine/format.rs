@@ -69,6 +69,9 @@ pub const FORMAT_RECOVERY: u32 = 4;
 /// Since this format, the store keeps join tokens and revocations.
 pub const FORMAT_CREDENTIALS: u32 = 4;
 
+/// Since this format, the store queues lease events for hooks.
+pub const FORMAT_HOOKS: u32 = 4;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

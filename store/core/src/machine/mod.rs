@@ -26,12 +26,14 @@ pub use command::{
     RestoreOptions,
 };
 pub use format::{
-    FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX,
+    FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_HOOKS, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION,
+    FormatError, STEP_MAX,
 };
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
     NetworkRefusal, Outcome, ReconfigureRefusal, RecordKey,
 };
+pub use replica::hooks::hook_event_type;
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
 pub use replica::{Machine, invariants};
@@ -42,5 +44,6 @@ pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::versions::SOURCE_BYTES_MAX;
 pub use tables::{
-    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, NameCounts, ZoneQueues, lease_of_row,
+    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable, NameCounts,
+    ZoneQueues, lease_of_row,
 };

@@ -88,7 +88,9 @@ pub enum Outcome {
     Imported(Vec<leasehold_proto::v1::ImportResult>),
     /// The number of DNS name rows changed.
     Names(u32),
-    /// The journal events or audit records were stored.
+    /// The number of events discarded, or `None` if there was no such hook.
+    HookRemoved(Option<u64>),
+    /// The journal events, audit records, or a hook's settings or results were stored.
     Recorded,
     /// Draining was turned on or off.
     Drained {

@@ -29,7 +29,24 @@ impl Machine {
     /// # Panics
     /// If `index` is not above the last applied index.
     pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
+        self.apply_entry(index, batch, false).0
+    }
+
+    /// Like [`Machine::apply`], but also returns the changes for the lease history, in order.
+    pub fn apply_with_changes(&mut self, index: LogIndex, batch: &CommandBatch) -> (Applied, Vec<Change>) {
+        self.apply_entry(index, batch, true)
+    }
+
+    fn apply_entry(
+        &mut self,
+        index: LogIndex,
+        batch: &CommandBatch,
+        with_changes: bool,
+    ) -> (Applied, Vec<Change>) {
         assert!(index > self.cluster.applied, "log index {index} applied after {}", self.cluster.applied);
+        // Restored leases are not new, so they cause no events.
+        let has_hooks = !self.hooks.by_id.is_empty() && self.cluster.identity.is_some();
+        self.activity.changes = (with_changes || has_hooks).then(Vec::new);
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
         let network_before = self.cluster.network.clone();
         self.cluster.applied = index;
@@ -82,15 +99,12 @@ impl Machine {
         out.held.iter().for_each(|change| self.name_writer().sync(change));
         let released = std::mem::take(&mut self.hosts.released_hostnames);
         self.name_writer().sync_hosts(released, network_before.as_ref(), &out.events);
+        let changes = self.activity.changes.take().unwrap_or_default();
+        if has_hooks {
+            self.queue_hook_events(&out.held, &changes);
+        }
         self.take_changed_rows(&leases, &mut out);
-        out
-    }
-
-    /// Like [`Machine::apply`], but also returns the changes for the lease history, in order.
-    pub fn apply_with_changes(&mut self, index: LogIndex, batch: &CommandBatch) -> (Applied, Vec<Change>) {
-        self.activity.changes = Some(Vec::new());
-        let applied = self.apply(index, batch);
-        (applied, self.activity.changes.take().unwrap_or_default())
+        (out, changes)
     }
 
     fn change_format(&mut self, format: u32) {
@@ -139,9 +153,13 @@ impl Machine {
                 edit::put_hosts(&mut self.host_writer(), hosts, *replace, out)
             }
             Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
+            Command::SwapHost(swap) => edit::swap_host(&mut self.host_writer(), swap, out),
             Command::ImportLeases(import) => self.import_leases(import, out),
             Command::NameResults(results) => self.name_writer().apply_results(results),
             Command::RetryNames(request) => self.name_writer().retry(request),
+            Command::PutHook(settings) => self.hooks.put(settings),
+            Command::RemoveHook(name) => self.hooks.remove(name),
+            Command::HookResults(results) => self.hooks.apply_results(results, self.cluster.time),
             Command::RecordEvents(events) => {
                 self.journal.record(events, self.cluster.successor_since_unix_ms)
             }

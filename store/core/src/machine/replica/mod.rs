@@ -8,6 +8,7 @@ mod bootstrap;
 mod credentials;
 mod data_loss;
 mod handover;
+pub(crate) mod hooks;
 pub mod invariants;
 mod network;
 pub(crate) mod pool_view;
@@ -28,8 +29,8 @@ use super::rules::ranges::selection::RangeAllocator;
 use super::rules::registrations::Registrar;
 use super::rules::sessions::lifecycle::SessionWriter;
 use super::tables::{
-    Activity, AuditLog, Cluster, Credentials, HostTable, Journal, LeaseTable, NameTable, PoolTable,
-    RangeTable, RegistrationTable, ReservationTable, SessionTable, Timers,
+    Activity, AuditLog, Cluster, Credentials, HookTable, HostTable, Journal, LeaseTable, NameTable,
+    PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable, Timers,
 };
 
 /// The replicated state.
@@ -49,6 +50,7 @@ pub struct Machine {
     journal: Journal,
     audit: AuditLog,
     credentials: Credentials,
+    hooks: HookTable,
 }
 
 impl Machine {

@@ -43,6 +43,8 @@ impl Machine {
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
         changed.extend(self.leases.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
+        changed.extend(self.hooks.by_id.take_changed().into_iter().map(RowKey::Hook));
+        changed.extend(self.hooks.events.take_changed().into_iter().map(RowKey::HookEvent));
         // A restore marks lease rows directly. All leases then take the slower path, which deduplicates keys.
         if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
             changed.extend(std::mem::take(&mut leases).iter().map(|change| RowKey::Lease(change.prefix)));
@@ -88,7 +90,9 @@ impl Machine {
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
             .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
             .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)))
-            .chain([RowKey::DataLoss, RowKey::Credentials]);
+            .chain([RowKey::DataLoss, RowKey::Credentials])
+            .chain(self.hooks.by_id.keys().map(|k| RowKey::Hook(*k)))
+            .chain(self.hooks.events.keys().map(|k| RowKey::HookEvent(*k)));
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -112,6 +116,8 @@ impl Machine {
             RowKey::Conflict(number) => self.leases.conflicts.get(&number)?.to_row(number).encode_to_vec(),
             RowKey::DataLoss => self.cluster.data_loss.to_row()?.encode_to_vec(),
             RowKey::Credentials => self.credentials.to_row()?.encode_to_vec(),
+            RowKey::Hook(id) => self.hooks.by_id.get(&id)?.to_row().encode_to_vec(),
+            RowKey::HookEvent(key) => self.hooks.events.get(&key)?.to_vec(),
             RowKey::Written => self.cluster.written.as_ref()?.encode_to_vec(),
             RowKey::Registration(address) => {
                 let registration = Some(self.registrations.get(&address)?.as_ref().into());
@@ -224,6 +230,8 @@ impl Machine {
                 self.cluster.data_loss = DataLossTable::from_row(&decode(value)?).map_err(text)?
             }
             RowKey::Credentials => self.credentials.0 = decode(value)?,
+            RowKey::Hook(id) => self.hooks.load(id, decode(value)?),
+            RowKey::HookEvent((id, number)) => self.hooks.load_event(id, number, value)?,
             RowKey::Written => {
                 let written = decode(value)?;
                 if let Some(network) = &mut self.cluster.network {

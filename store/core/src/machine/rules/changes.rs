@@ -1,6 +1,6 @@
 //! Collects an entry's changes for the lease history: assignments, renewals and ends.
 //!
-//! Collection is optional and does not affect the replicated state.
+//! Hook events are derived from the early ends of leases, which are therefore part of the log format.
 
 use crate::machine::outcome::{Change, ChangedRecord};
 use crate::machine::tables::{Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable};

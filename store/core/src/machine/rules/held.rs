@@ -1,4 +1,4 @@
-//! Tracks held leases, i.e. those that clients may be using. DNS records, leasequery and routes are based on them.
+//! Tracks held leases, i.e. those that clients may be using. DNS records, leasequery, routes and hooks use them.
 //!
 //! An expired lease counts as held until it is freed, because an unreachable frontend may have extended it (R2,
 //! DN-15). Likewise, a fixed lease counts until every session has reported after its expiry.

@@ -1,4 +1,4 @@
-//! What this node records for metrics and the lease history. It is not replicated and affects no decision.
+//! What this node records for metrics, the lease history and hooks. It is not saved in rows.
 
 use crate::machine::outcome::Change;
 use leasehold_proto::session::UpdateRefusal;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Activity {
     /// Counts since this process started.
     pub(crate) counters: Counters,
-    /// The changes of the entry that is being applied, if this node keeps a history.
+    /// The changes of the entry that is being applied, if this node keeps a history or there are hooks.
     pub(crate) changes: Option<Vec<Change>>,
 }
 

@@ -5,6 +5,7 @@ mod address_spans;
 mod cluster;
 mod credentials;
 mod data_loss;
+mod hooks;
 mod hosts;
 pub(super) mod journal;
 mod leases;
@@ -23,6 +24,7 @@ mod timers;
 
 pub use activity::Counters;
 pub use data_loss::DataLoss;
+pub use hooks::{Hook, HookEvent, HookTable};
 pub use journal::EVENTS_MAX;
 pub use leases::conflict::{Conflict, ConflictKind};
 pub use names::{NameCounts, ZoneQueues};

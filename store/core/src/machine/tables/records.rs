@@ -49,6 +49,11 @@ impl<K: Copy + Ord, V> Records<K, V> {
         self.records.insert(key, record);
     }
 
+    /// Returns a record that is still being loaded, without marking it as changed.
+    pub(crate) fn loaded_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.records.get_mut(key)
+    }
+
     pub(crate) fn take_changed(&mut self) -> BTreeSet<K> {
         std::mem::take(&mut self.changed)
     }

@@ -27,6 +27,8 @@ pub(crate) enum RowKey {
     Quarantine(Prefix),
     DataLoss,
     Credentials,
+    Hook(u64),
+    HookEvent((u64, u64)),
 }
 
 impl RowKey {
@@ -75,6 +77,15 @@ impl RowKey {
             Self::Handover => key.push(16),
             Self::DataLoss => key.push(40),
             Self::Credentials => key.push(41),
+            Self::Hook(id) => {
+                key.push(42);
+                key.extend(id.to_be_bytes());
+            }
+            Self::HookEvent((id, number)) => {
+                key.push(43);
+                key.extend(id.to_be_bytes());
+                key.extend(number.to_be_bytes());
+            }
             Self::Registration(address) | Self::Name(address) => {
                 key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
                 key.extend(address.to_be_bytes());
@@ -137,6 +148,11 @@ impl RowKey {
             20 => Self::Quarantine(prefix(rest)?),
             40 => Self::DataLoss,
             41 => Self::Credentials,
+            42 => Self::Hook(number(rest)?),
+            43 => {
+                let (hook, event) = rest.split_at_checked(8)?;
+                Self::HookEvent((number(hook)?, number(event)?))
+            }
             _ => return None,
         })
     }

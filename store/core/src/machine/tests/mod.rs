@@ -6,6 +6,7 @@ mod configuration;
 mod conflicts;
 mod formats;
 mod handover;
+mod hooks;
 mod hosts;
 mod imported;
 mod margins;

@@ -153,6 +153,14 @@ impl World {
         if let Some(secret) = self.plan.secret() {
             commands.insert(1, Command::InitSecret(secret));
         }
+        // Nothing is delivered, but all replicas must queue and drop the same events.
+        if self.plan.seed.is_multiple_of(4) {
+            commands.push(Command::PutHook(leasehold_proto::v1::HookSettings {
+                events: (1..=5).collect(),
+                queue_limit_bytes: 4096,
+                ..Default::default()
+            }));
+        }
         let payload = CommandBatch::new(ClusterTime::ZERO, commands).encode().into();
         self.append_committed(payload, None);
         self.store.nodes.iter_mut().for_each(|node| node.log_len = 1);

@@ -1,0 +1,110 @@
+//! Derives an entry's lease events and queues them for the hooks.
+//!
+//! Events follow the held leases, as DNS records and routes do. For each address, an assignment therefore alternates
+//! with exactly one end. The history's changes add why a lease ended, and the leases that lasted less than an entry.
+
+use super::Machine;
+use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
+use crate::machine::rules::held::held_at;
+use crate::machine::tables::HookTable;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::v1::{self, ChangeKind, HookEventType};
+use prost::Message;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+type LeaseEvent = (ChangeKind, Arc<Lease>, Option<FrontendId>);
+
+/// The type of event by which hooks know a change.
+#[must_use]
+pub fn hook_event_type(kind: ChangeKind) -> HookEventType {
+    match kind {
+        ChangeKind::Leased => HookEventType::Assigned,
+        ChangeKind::Renewed => HookEventType::Renewed,
+        ChangeKind::Released | ChangeKind::Ended => HookEventType::Released,
+        ChangeKind::Expired => HookEventType::Expired,
+        ChangeKind::Declined => HookEventType::Declined,
+        ChangeKind::Registered | ChangeKind::Unspecified => HookEventType::Unspecified,
+    }
+}
+
+impl Machine {
+    #[must_use]
+    pub fn hooks(&self) -> &HookTable {
+        &self.hooks
+    }
+
+    pub(super) fn queue_hook_events(&mut self, held: &[HeldChange], changes: &[Change]) {
+        for (place, (kind, lease, frontend)) in (0..).zip(self.lease_events(held, changes)) {
+            let link = self.cluster.network.as_ref().and_then(|network| network.link(lease.binding.link));
+            let link = link.map_or("", |link| &link.name);
+            let pool = self.pools.get(&lease.pool).map_or("", |state| &state.pool.name);
+            let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|n| n == name);
+            let wanted_by = self.hooks.iter().filter(|(_, hook)| {
+                let v1::HookSettings { events, links, pools, .. } = &hook.settings;
+                events.contains(&hook_event_type(kind).into()) && allows(links, link) && allows(pools, pool)
+            });
+            let ids: Vec<u64> = wanted_by.map(|(id, _)| id).collect();
+            if ids.is_empty() {
+                continue;
+            }
+            let row = v1::HookEventRow {
+                cluster_id: self.cluster_id().0,
+                index: self.cluster.applied.0,
+                place,
+                at_ms: self.cluster.time.as_millis(),
+                unix_ms: self.cluster.unix_ms,
+                kind: kind.into(),
+                lease: lease.encode_to_vec(),
+                link: link.to_owned(),
+                pool: pool.to_owned(),
+                frontend: frontend.map(|name| name.to_string()).unwrap_or_default(),
+            }
+            .encode_to_vec();
+            ids.into_iter().for_each(|id| self.hooks.push(id, &row, self.cluster.time));
+        }
+    }
+
+    fn lease_events(&self, held: &[HeldChange], changes: &[Change]) -> Vec<LeaseEvent> {
+        let held_now = |at| held_at(&self.cluster, &self.sessions, &self.leases, &self.reservations, at);
+        // The lease of each changed address, according to the events so far.
+        let mut announced: BTreeMap<Prefix, Option<&Arc<Lease>>> = held
+            .iter()
+            .filter_map(|HeldChange { old, new }| Some((old.as_ref().or(new.as_ref())?.prefix, old.as_ref())))
+            .collect();
+        let mut events = Vec::new();
+        for Change { kind, record, frontend } in changes {
+            let is_early_end =
+                matches!(kind, ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended);
+            let (true, ChangedRecord::Lease(lease, _)) = (is_early_end, record) else { continue };
+            let last = announced.entry(lease.prefix).or_insert_with(|| held_now(lease.prefix));
+            // A fixed lease can be released after its expiry was announced.
+            if lease.version == self.cluster.applied || last.is_some_and(|last| last.binding == lease.binding)
+            {
+                self.compare(last.take(), Some(lease), &mut events);
+                events.push((*kind, Arc::clone(lease), frontend.clone()));
+            }
+        }
+        announced.into_iter().for_each(|(at, last)| self.compare(last, held_now(at), &mut events));
+        events
+    }
+
+    /// Adds the events that lead from one lease of an address to the next.
+    fn compare(&self, old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>, events: &mut Vec<LeaseEvent>) {
+        let frontend = |lease: &Lease| self.sessions.get(&lease.epoch).map(|s| s.frontend.clone());
+        if let Some((old, new)) = old.zip(new).filter(|(old, new)| old.binding == new.binding) {
+            // The store's own changes, such as a handover after a restore, are not renewals.
+            if !new.epoch.is_none() && (old.valid_until, &old.extra) != (new.valid_until, &new.extra) {
+                events.push((ChangeKind::Renewed, Arc::clone(new), frontend(new)));
+            }
+            return;
+        }
+        if let Some(old) = old {
+            let kind =
+                if old.valid_until <= self.cluster.time { ChangeKind::Expired } else { ChangeKind::Ended };
+            events.push((kind, Arc::clone(old), None));
+        }
+        events.extend(new.map(|new| (ChangeKind::Leased, Arc::clone(new), frontend(new))));
+    }
+}
