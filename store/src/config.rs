@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use leasehold_proto_grpc::identity::{Identity, IdentityError, Role};
 use leasehold_proto_grpc::tls::{Security, SecurityConfig, TlsError};
 use leasehold_store_formats::export::ExportError;
+use leasehold_store_hooks::{HookConfig, OpenError};
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{Formation, NodeAddress, NodeConfig, OnDamage, Timing};
 
@@ -37,6 +38,7 @@ pub struct StoreConfig {
     pub history: Option<HistoryConfig>,
     /// The file with the keys that sign DNS updates.
     pub dns_keys: Option<PathBuf>,
+    pub hooks: Vec<HookConfig>,
     /// Restores an empty cluster from the export of one that has permanently lost quorum.
     pub restore: Option<RestoreFrom>,
 }
@@ -65,6 +67,8 @@ pub enum StartError {
     Plan(io::Error),
     #[error(transparent)]
     DnsKeys(#[from] KeysError),
+    #[error(transparent)]
+    Hook(#[from] OpenError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error(transparent)]

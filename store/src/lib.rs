@@ -2,7 +2,7 @@
 //!
 //! Start with [`StoreProcess`], which assembles a node from a [`StoreConfig`]. `replica` holds the machine and the
 //! session manager, `service` serves them to frontends and administrators, and `leader` batches their commands into log
-//! entries. `dns` sends DNS updates, and [`history`] records each node's lease history.
+//! entries. `dns` and `hooks` send DNS updates and lease events, and [`history`] records each node's lease history.
 //!
 //! Invariants:
 //! - The single lock around the machine and session manager is never held across an await.
@@ -16,9 +16,11 @@ mod dns;
 pub mod export;
 pub mod history;
 mod history_tasks;
+mod hooks;
 mod leader;
 mod metrics;
 mod node;
+mod outbox;
 mod plans;
 mod proposal;
 mod replica;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_store_core::machine::{Command, Outcome};
 use leasehold_store_raft::ProposeError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 /// Maximum number of updates per entry. A single command may exceed it.
 const ENTRY_UPDATES: usize = 2048;
@@ -18,16 +18,6 @@ const UPDATE_BYTES: usize = 160;
 pub(crate) struct AdminCommand {
     pub(crate) command: Command,
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
-}
-
-impl AdminCommand {
-    /// Proposes a background task's command. Returns once it is committed or possibly lost.
-    pub(crate) async fn submit(commands: &mpsc::Sender<Self>, command: Command) {
-        let (reply, outcome) = oneshot::channel();
-        if commands.send(Self { command, reply }).await.is_ok() {
-            outcome.await.ok();
-        }
-    }
 }
 
 /// The size of the entry being built.

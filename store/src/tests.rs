@@ -33,6 +33,7 @@ fn replica() -> Replica {
 fn single_node(data_dir: &Path) -> StoreConfig {
     StoreConfig {
         dns_keys: None,
+        hooks: Vec::new(),
         bootstrap: true,
         cluster: "berlin".into(),
         name: "a".into(),

@@ -3,6 +3,7 @@
 use leasehold_admin::health::{Code, Severity, Snapshot, assess};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
+use leasehold_proto::v1::HookInfo;
 use leasehold_store::{ClusterMetrics, StoreHandle, StoreMetrics};
 use leasehold_store_core::machine::{Counters, NameCounts};
 use leasehold_store_core::manager::RelationshipState;
@@ -174,6 +175,21 @@ fn machine(out: &mut MetricSet, counters: &Counters) {
     );
 }
 
+fn hooks(out: &mut MetricSet, hooks: &[HookInfo]) {
+    let rows =
+        |value: fn(&HookInfo) -> u64| hooks.iter().map(move |hook| ([hook.name.as_str()], value(hook)));
+    out.gauges("hook_pending_events", "Events waiting to be delivered", ["hook"], rows(|h| h.pending));
+    out.gauges("hook_lag_seconds", "Age of the oldest pending event", ["hook"], rows(|h| h.lag_secs));
+    out.gauges("hook_queue_bytes", "Size of the pending events", ["hook"], rows(|h| h.queue_bytes));
+    out.counters("hook_events_delivered", "Events delivered by any leader", ["hook"], rows(|h| h.delivered));
+    out.counters(
+        "hook_events_dropped",
+        "Events dropped because the queue was full or the receiver refused them",
+        ["hook"],
+        rows(|h| h.dropped),
+    );
+}
+
 fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
     let pools = || cluster.pools.iter().map(|pool| ([pool.name.as_str()], pool));
     out.gauges(
@@ -220,6 +236,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         ["state"],
         names,
     );
+    hooks(out, &cluster.status.hooks);
     let live = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_live));
     out.gauges("partner_live", "1 if the frontend is up", ["frontend"], live);
     let drained = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_draining));

@@ -23,42 +23,33 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, Fuse, FusedFuture};
+use futures::future::{BoxFuture, Fuse, FusedFuture, join};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, UpdateState};
-use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, NameJob};
-use leasehold_store_raft::RaftNode;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use leasehold_store_core::machine::{Command, Machine, NAMES_PER_BATCH, NameJob};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::clock;
-use crate::proposal::AdminCommand;
-use crate::replica::{Replica, lock};
+use crate::outbox::Outbox;
+use crate::replica::lock;
 use connection::{Connection, Problem};
 use keys::KeyFile;
 use strays::Search;
 use updates::Verdict;
 use zone::Zone;
 
-/// How long a node may send updates after a quorum confirms its leadership. A new leader first waits this long.
-const LEADER_LEASE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of updates in flight across all zones.
 const IN_FLIGHT_MAX: usize = 64;
-
-pub(crate) struct Updater {
-    node: RaftNode<Replica>,
-    commands: mpsc::Sender<AdminCommand>,
-    keys_file: Option<PathBuf>,
-}
 
 type JobResult = (NameJob, Connection, Result<Verdict, Problem>);
 
 /// The updater's state for one leadership term.
 struct Term<'u> {
-    updater: &'u Updater,
+    outbox: &'u Outbox,
     leader_until: watch::Receiver<LocalTime>,
     keys: KeyFile,
     zones: BTreeMap<String, Zone>,
@@ -68,89 +59,54 @@ struct Term<'u> {
     results: Vec<(NameJob, Verdict)>,
 }
 
-impl Updater {
-    pub(crate) fn new(
-        node: RaftNode<Replica>,
-        commands: mpsc::Sender<AdminCommand>,
-        keys_file: Option<PathBuf>,
-    ) -> Self {
-        Self { node, commands, keys_file }
-    }
-
-    /// Runs for as long as the node does.
-    pub(crate) async fn run(self, mut leading: watch::Receiver<bool>) {
-        while leading.wait_for(|is_leader| *is_leader).await.is_ok() {
-            let (confirmed, leader_until) = watch::channel(LocalTime::ZERO);
-            let (zones, in_flight, busy, results) = Default::default();
-            let keys = || KeyFile::new(self.keys_file.clone());
-            let search = Search {
-                replica: self.node.replica(),
-                commands: &self.commands,
-                keys: keys(),
-                leader_until: leader_until.clone(),
-            };
-            let term = Term { updater: &self, leader_until, keys: keys(), zones, in_flight, busy, results };
-            tokio::select! {
-                _ = leading.changed() => {}
-                () = self.confirm(confirmed) => {}
-                () = term.work() => {}
-                () = search.run() => {}
-            }
-        }
-    }
-
-    /// Periodically confirms leadership with a quorum while there are zones.
-    async fn confirm(&self, leader_until: watch::Sender<LocalTime>) {
-        sleep(LEADER_LEASE).await;
-        loop {
-            let requested_at = clock::now();
-            let has_zones = {
-                let machine = &lock(self.node.replica()).machine;
-                machine.pending_zones().next().is_some()
-                    || machine.network().is_some_and(|network| !network.to_wire().zones.is_empty())
-            };
-            if has_zones && matches!(timeout(LEADER_LEASE, self.node.linearizable()).await, Ok(Ok(_))) {
-                leader_until.send_replace(requested_at + LEADER_LEASE);
-            }
-            sleep(LEADER_LEASE / 4).await;
-        }
-    }
-
-    /// Returns once the results are committed or possibly lost. Updates whose results are lost stay pending and are
-    /// resent.
-    async fn commit(&self, results: Vec<(NameJob, Verdict)>) -> Vec<NameJob> {
-        let result = |(job, verdict): &(NameJob, Verdict)| {
-            let (state, problem) = match verdict {
-                Verdict::Done => (UpdateState::Done, String::new()),
-                Verdict::Taken => (UpdateState::Taken, String::new()),
-                Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
-            };
-            let v1::NameRow { address, version, removing, .. } = job.row.clone();
-            v1::NameResult {
-                address,
-                version,
-                removing,
-                reverse: job.is_reverse,
-                state: state.into(),
-                problem,
-            }
+/// Runs for as long as the node does.
+pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
+    let has_zones = |machine: &Machine| {
+        machine.pending_zones().next().is_some()
+            || machine.network().is_some_and(|network| !network.to_wire().zones.is_empty())
+    };
+    let (outbox, keys) = (&outbox, || KeyFile::new(keys_file.clone()));
+    let work = |leader_until: watch::Receiver<LocalTime>| {
+        let (zones, in_flight, busy, results) = Default::default();
+        let search = Search {
+            replica: outbox.node.replica(),
+            outbox,
+            keys: keys(),
+            leader_until: leader_until.clone(),
         };
-        let command = Command::NameResults(results.iter().map(result).collect());
-        AdminCommand::submit(&self.commands, command).await;
-        results.into_iter().map(|(job, _)| job).collect()
-    }
+        let term = Term { outbox, leader_until, keys: keys(), zones, in_flight, busy, results };
+        join(term.work(), search.run()).map(drop)
+    };
+    outbox.while_leading(has_zones, work).await;
+}
+
+/// Returns once the results are committed or possibly lost. Updates whose results are lost stay pending and are
+/// resent.
+async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJob> {
+    let result = |(job, verdict): &(NameJob, Verdict)| {
+        let (state, problem) = match verdict {
+            Verdict::Done => (UpdateState::Done, String::new()),
+            Verdict::Taken => (UpdateState::Taken, String::new()),
+            Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
+        };
+        let v1::NameRow { address, version, removing, .. } = job.row.clone();
+        v1::NameResult { address, version, removing, reverse: job.is_reverse, state: state.into(), problem }
+    };
+    let command = Command::NameResults(results.iter().map(result).collect());
+    outbox.commit(command).await;
+    results.into_iter().map(|(job, _)| job).collect()
 }
 
 impl Term<'_> {
     async fn work(mut self) {
-        let dns_wake = Arc::clone(&lock(self.updater.node.replica()).dns_wake);
+        let dns_wake = Arc::clone(&lock(self.outbox.node.replica()).dns_wake);
         let mut committing = std::pin::pin!(Fuse::terminated());
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             self.start_jobs();
             if committing.is_terminated() && !self.results.is_empty() {
-                committing.set(self.updater.commit(std::mem::take(&mut self.results)).fuse());
+                committing.set(commit(self.outbox, std::mem::take(&mut self.results)).fuse());
             }
             tokio::select! {
                 Some(finished) = self.in_flight.next() => self.finish(finished),
@@ -173,7 +129,7 @@ impl Term<'_> {
         }
         let mut jobs = Vec::new();
         {
-            let machine = &lock(self.updater.node.replica()).machine;
+            let machine = &lock(self.outbox.node.replica()).machine;
             // The pending updates may undo later ones that the store has lost.
             if machine.is_rolled_back() {
                 return;
@@ -236,7 +192,7 @@ impl Term<'_> {
 
     fn finish(&mut self, (job, connection, outcome): JobResult) {
         let now = clock::now();
-        let mut replica = lock(self.updater.node.replica());
+        let mut replica = lock(self.outbox.node.replica());
         let zone = self.zones.entry(connection.zone.clone()).or_default();
         zone.in_flight -= 1;
         let subject = format!("zone {}", connection.zone);
@@ -246,16 +202,16 @@ impl Term<'_> {
             Err(Problem::Zone(why)) => {
                 zone.record_failure(now);
                 if replica.zone_problems.insert(connection.zone, why.clone()).is_none()
-                    && zone.should_report("waits", now)
+                    && zone.reports.admit("waits", now)
                 {
                     replica.record_event(&subject, "updates wait", &why, true);
                 }
                 return self.release(&job);
             }
         };
-        zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)), now);
+        zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)));
         zone.idle.extend(connection.stream.map(|stream| (connection.server, stream)));
-        if replica.zone_problems.remove(&connection.zone).is_some() && zone.should_report("goes on", now) {
+        if replica.zone_problems.remove(&connection.zone).is_some() && zone.reports.admit("goes on", now) {
             replica.record_event(&subject, "updates go on", "the DNS server is responding", false);
         }
         let update = if job.is_reverse { &job.row.reverse } else { &job.row.forward };
@@ -271,7 +227,7 @@ impl Term<'_> {
             )),
             Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
         };
-        if let Some((what, why)) = failure.filter(|(what, _)| zone.should_report(what, now)) {
+        if let Some((what, why)) = failure.filter(|(what, _)| zone.reports.admit(what, now)) {
             let reason = format!(
                 "{} for {}: {why}. See `leasehold names --unfinished`",
                 job.row.fqdn,

@@ -14,13 +14,13 @@ use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::{Command, NAMES_PER_BATCH};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::connection::{Connection, Problem};
 use super::keys::KeyFile;
 use super::updates::{DHCID, Server, Verdict, owner, remove_pointer, remove_stray};
 use crate::clock;
-use crate::proposal::AdminCommand;
+use crate::outbox::Outbox;
 use crate::replica::{SharedReplica, lock};
 
 /// Minimum and maximum pause between searches.
@@ -30,7 +30,7 @@ const CANDIDATES_MAX: usize = 1 << 18;
 
 pub(super) struct Search<'u> {
     pub(super) replica: &'u SharedReplica,
-    pub(super) commands: &'u mpsc::Sender<AdminCommand>,
+    pub(super) outbox: &'u Outbox,
     pub(super) keys: KeyFile,
     pub(super) leader_until: watch::Receiver<LocalTime>,
 }
@@ -189,7 +189,7 @@ impl Search<'_> {
     async fn retry(&self, addresses: Vec<Vec<u8>>) {
         if !addresses.is_empty() {
             let command = Command::RetryNames(v1::RepeatNames { addresses, forget: false });
-            AdminCommand::submit(self.commands, command).await;
+            self.outbox.commit(command).await;
         }
     }
 }

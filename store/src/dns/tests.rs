@@ -111,7 +111,7 @@ fn retries_reach_every_refused_update_at_a_limited_rate() {
         [(0, true, 0..16), (1, true, 0..0), (5, true, 16..20), (10, false, 0..20)]
     {
         let now = LocalTime::ZERO + Duration::from_secs(secs);
-        let retry = || zone.next_retry(&refused, now).inspect(|_| zone.record_response("a", is_refused, now));
+        let retry = || zone.next_retry(&refused, now).inspect(|_| zone.record_response("a", is_refused));
         assert!(std::iter::from_fn(retry).eq(expected), "{secs}");
     }
 }
@@ -122,7 +122,7 @@ fn updates_return_to_the_first_server() {
     for (secs, expected) in [(0, "a"), (20, "b"), (40, "a")] {
         let now = LocalTime::ZERO + Duration::from_secs(secs);
         assert_eq!(zone.server(&servers, now).unwrap(), expected);
-        zone.record_response("b", false, now);
+        zone.record_response("b", false);
     }
 }
 

@@ -1,31 +1,27 @@
 //! Per-zone state on the leader: server selection, concurrency and backoff.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
 
 use leasehold_proto::time::LocalTime;
 use tokio::net::TcpStream;
 
+use crate::outbox::{Backoff, EventLimit};
+
 /// Concurrent updates per zone while its server is responding.
 const CONCURRENCY: usize = 4;
-/// Minimum and maximum backoff. It doubles each time all servers have failed.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 /// How long a server that accepted an update is tried before those listed ahead of it.
 const FALLBACK_TIME: Duration = Duration::from_secs(30);
 /// The pause between rounds in which refused updates are retried.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// A round ends after this many refusals, which limits the load from names that are never accepted.
 const REFUSALS_PER_ROUND: u32 = 16;
-/// Minimum interval between events of one kind for a zone.
-const EVENT_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(super) struct Zone {
     pub(super) in_flight: usize,
-    /// Consecutive failures.
-    failed: u32,
-    retry_at: LocalTime,
+    backoff: Backoff,
     /// The server to try first, and until when.
     preferred: (String, LocalTime),
     /// The refused update that was retried last. The next round continues after it.
@@ -34,14 +30,13 @@ pub(super) struct Zone {
     next_round: LocalTime,
     /// Connections that are not in use, each with its server.
     pub(super) idle: Vec<(String, TcpStream)>,
-    reported_at: BTreeMap<&'static str, LocalTime>,
+    pub(super) reports: EventLimit,
 }
 
 impl Zone {
-    /// How many more updates may be sent now. After a failure, a single update probes the server.
+    /// How many more updates may be sent now.
     pub(super) fn capacity(&self, now: LocalTime) -> usize {
-        let limit = if self.failed == 0 { CONCURRENCY } else { usize::from(self.retry_at <= now) };
-        limit.saturating_sub(self.in_flight)
+        self.backoff.limit(CONCURRENCY, now).saturating_sub(self.in_flight)
     }
 
     /// The server to try first.
@@ -64,8 +59,8 @@ impl Zone {
         Some(next.1)
     }
 
-    pub(super) fn record_response(&mut self, server: &str, is_refused: bool, now: LocalTime) {
-        (self.failed, self.retry_at) = (0, now);
+    pub(super) fn record_response(&mut self, server: &str, is_refused: bool) {
+        self.backoff = Backoff::default();
         if is_refused {
             self.refusals_left = self.refusals_left.saturating_sub(1);
         } else {
@@ -76,17 +71,6 @@ impl Zone {
     /// Backs off after all servers have failed.
     pub(super) fn record_failure(&mut self, now: LocalTime) {
         self.idle.clear();
-        // Concurrent updates fail together and count as one failure.
-        if self.retry_at <= now {
-            self.retry_at = now + BACKOFF.0.saturating_mul(1 << self.failed.min(8)).min(BACKOFF.1);
-            self.failed = self.failed.saturating_add(1);
-        }
-    }
-
-    /// Rate-limits events of this kind.
-    pub(super) fn should_report(&mut self, kind: &'static str, now: LocalTime) -> bool {
-        let is_due = self.reported_at.get(kind).is_none_or(|at| *at + EVENT_INTERVAL <= now);
-        self.reported_at.extend(is_due.then_some((kind, now)));
-        is_due
+        self.backoff.record_failure(now);
     }
 }

@@ -63,6 +63,10 @@ pub(crate) struct Replica {
     pub(crate) dns_wake: Arc<Notify>,
     /// Leader only: the error that is stalling each zone's updates.
     pub(crate) zone_problems: BTreeMap<String, String>,
+    /// The hooks in this node's file, once the node has started.
+    pub(crate) own_hooks: Option<Vec<v1::HookSettings>>,
+    /// Leader only: the last error of each hook that is retrying events.
+    pub(crate) hook_problems: BTreeMap<String, String>,
     /// Wall-clock time of the last applied entry; 0 if unknown.
     last_unix_ms: u64,
     /// The session manager's count of liveness and link changes when `states` was last refreshed.
@@ -109,6 +113,8 @@ impl Replica {
             changed_leases: None,
             dns_wake: Arc::default(),
             zone_problems: BTreeMap::new(),
+            own_hooks: None,
+            hook_problems: BTreeMap::new(),
             last_unix_ms: 0,
             liveness_seen: 0,
             refreshed_at: LocalTime::ZERO,

@@ -10,6 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::hooks::delivery::Endpoint;
 use crate::reference::{expect_current, metrics};
 use crate::released::released_files;
 use crate::site::{
@@ -66,7 +67,8 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
-    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
+    let tables = Endpoint::start().hook(&cluster, "billing", 200) + "[history]\nkeep = \"1d\"";
+    STORES.iter().for_each(|name| append_config(&cluster, name, &tables));
     cluster.start_all().unwrap();
     until(&mut cluster, "liveness", |_| check_contains(http_get(a, "/livez").1, "ok"));
     assert_eq!(http_get(a, "/readyz").0, 503, "it has no network");
@@ -92,6 +94,7 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     wait_for_sample(&mut cluster, a, "frontend_messages_sent_total{type=\"reply\"} 50");
     wait_for_sample(&mut cluster, leader, "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0");
     wait_for_sample(&mut cluster, leader, "store_history_changes_total 50");
+    wait_for_sample(&mut cluster, leader, "hook_events_delivered_total{hook=\"billing\"} 50");
     wait_for_sample(&mut cluster, leader, "store_quorum_margin 1.0");
     let follower = stores.into_iter().find(|store| *store != leader).unwrap();
     wait_for_sample(&mut cluster, follower, "store_history_changes_total 50");

@@ -11,6 +11,7 @@ use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use serde::Serialize;
 
+use super::hooks::{self, HookView};
 use crate::client::StoreAccess;
 use crate::health::{self, Finding, Snapshot};
 use crate::options::GlobalOptions;
@@ -45,6 +46,7 @@ pub struct StatusView {
     pub unconfirmed_leases: u64,
     pub unconfirmed_reservations: u64,
     pub relationships: Vec<RelationshipView>,
+    pub hooks: Vec<HookView>,
     /// Problems that do not stop service, one sentence each.
     pub warnings: Vec<String>,
 }
@@ -84,6 +86,7 @@ impl StatusView {
             unconfirmed_leases: response.unconfirmed_leases,
             unconfirmed_reservations: response.unconfirmed_reservations,
             relationships: relationships.collect(),
+            hooks: response.hooks.iter().map(HookView::new).collect(),
             warnings: response.warnings.clone(),
         }
     }
@@ -207,6 +210,10 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
         }
         out.push_str("\n\n");
         out.push_str(&text(&relationships));
+    }
+    if !view.hooks.is_empty() {
+        out.push_str("\n\n");
+        out.push_str(&hooks::format_table(&view.hooks));
     }
     for warning in &view.warnings {
         out.push_str("\n\nwarning: ");

@@ -134,6 +134,15 @@ codes! {
          `chronyc sources`";
     DnsUpdatesFailing("dns_updates_failing", Action, Warnings, "problems with DNS updates"):
         "run `leasehold names --unfinished` to see the DNS server's errors";
+    HookEventsDropped("hook_events_dropped", Action, Warnings, "hooks have dropped events"):
+        "run `leasehold hooks` and fix the receiver, then update it from `leasehold leases`. To outlast longer \
+         outages, raise the hook's `queue_size`";
+    HookLagging("hook_lagging", Action, Warnings, "hooks are over five minutes behind"):
+        "look for `hook_failed` in the leader's log and fix the receiver. If it is only slow, raise the hook's \
+         `concurrency`";
+    HookMisconfigured("hook_misconfigured", Action, Warnings, "problems with the configuration of hooks"):
+        "correct [[hook]], make it the same in every store node's file, and restart those nodes. If you deleted \
+         the hook, run `leasehold hooks remove HOOK`";
     HistoryFailing("history_failing", Action, Warnings, "problems with the lease history"):
         "fix the disk or file in the message, or correct [history] in that node's file";
     UpgradeIncomplete("upgrade_incomplete", Action, Versions, "signs of an incomplete upgrade"):
@@ -167,6 +176,9 @@ impl From<WarningCode> for Code {
             WarningCode::ElectionBlocked => Self::ElectionBlocked,
             WarningCode::RenewalFailing => Self::RenewalFailing,
             WarningCode::CaExpiring => Self::CaExpiring,
+            WarningCode::HookLagging => Self::HookLagging,
+            WarningCode::HookEventsDropped => Self::HookEventsDropped,
+            WarningCode::HookMisconfigured => Self::HookMisconfigured,
             WarningCode::Unspecified => Self::Other,
         }
     }

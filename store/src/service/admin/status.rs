@@ -29,6 +29,7 @@ pub(crate) fn health(
         grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
         warnings: warnings.iter().map(|warning| warning.text.clone()).collect(),
         coded_warnings: warnings,
+        hooks: replica.hook_infos(),
         ..Default::default()
     }
 }

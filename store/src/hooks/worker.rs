@@ -1,0 +1,253 @@
+//! Delivers one hook's events during one leadership term, and commits the results in batches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{Fuse, FusedFuture};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::v1::{self, HookEventType};
+use leasehold_store_core::machine::{
+    Change, ChangedRecord, Command, FORMAT_HOOKS, HookEvent, hook_event_type,
+};
+use leasehold_store_hooks::{Event, EventType, Failure, HookConfig, Receiver};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::schedule::Schedule;
+use crate::clock;
+use crate::history::{self, Clocks};
+use crate::outbox::{Backoff, EventLimit, Outbox};
+use crate::replica::{Replica, lock};
+
+/// The interval between checks for new events, and the minimum between commits.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum number of events read under one lock. Sending also pauses while this many results are waiting.
+const BATCH_MAX: usize = 1024;
+/// The age at which an event that keeps failing is dropped, so that its address's later events can follow.
+const RETRY_FOR: Duration = Duration::from_secs(24 * 3600);
+
+fn wire_type(kind: EventType) -> HookEventType {
+    match kind {
+        EventType::Assigned => HookEventType::Assigned,
+        EventType::Renewed => HookEventType::Renewed,
+        EventType::Released => HookEventType::Released,
+        EventType::Expired => HookEventType::Expired,
+        EventType::Declined => HookEventType::Declined,
+    }
+}
+
+/// The replicated part of a hook's configuration, sorted so that nodes can compare it.
+pub(super) fn settings(config: &HookConfig) -> v1::HookSettings {
+    let mut settings = v1::HookSettings {
+        name: config.name.clone(),
+        events: config.events.iter().map(|kind| wire_type(*kind).into()).collect(),
+        links: config.links.clone(),
+        pools: config.pools.clone(),
+        queue_limit_bytes: config.queue_bytes,
+    };
+    settings.events.sort_unstable();
+    settings.links.sort();
+    settings.pools.sort();
+    settings
+}
+
+fn payload(HookEvent { lease, row, .. }: HookEvent) -> Option<Event> {
+    let (kind, lease) = (row.kind(), Arc::new(lease));
+    let clocks = Clocks { time: ClusterTime::from_millis(row.at_ms), unix_ms: row.unix_ms };
+    let record = ChangedRecord::Lease(Arc::clone(&lease), None);
+    let change = history::change(&Change { kind, record, frontend: None }, None, clocks);
+    let mut holder = v1::Holder { link: row.link, pool: row.pool, ..change.holder? };
+    // The history omits the address of a directly attached client.
+    if let Some(relay) = lease.extra.as_ref().and_then(|extra| extra.relay()) {
+        holder.path.get_or_insert_default().peer_address = relay.peer_address.octets().to_vec();
+    }
+    Some(Event {
+        id: format!("{:016x}-{}-{}", row.cluster_id, row.index, row.place),
+        kind: EventType::ALL.into_iter().find(|known| wire_type(*known) == hook_event_type(kind))?,
+        change: v1::Change {
+            index: row.index,
+            place: row.place,
+            frontend: row.frontend,
+            holder: Some(holder),
+            ..change
+        },
+        name: lease.extra.as_ref().and_then(|extra| extra.name()).unwrap_or_default().fqdn,
+        link_id: lease.binding.link.0,
+        preferred_lifetime_secs: lease.preferred.to_wire(),
+        valid_lifetime_secs: lease.valid.to_wire(),
+    })
+}
+
+struct Job {
+    number: u64,
+    queued_at: ClusterTime,
+    event: Event,
+}
+
+#[derive(Default)]
+struct Worker {
+    id: u64,
+    name: String,
+    schedule: Schedule,
+    /// The number of the first event that is not in the schedule yet.
+    unread: u64,
+    /// Applies while the receiver as a whole is unavailable.
+    backoff: Backoff,
+    results: v1::HookResults,
+    reports: EventLimit,
+    drops_reported: u64,
+}
+
+/// Runs until it is cancelled.
+pub(super) async fn run(
+    outbox: &Outbox,
+    config: &HookConfig,
+    receiver: &Receiver,
+    leader_until: watch::Receiver<LocalTime>,
+) {
+    let mut worker = register(outbox, settings(config)).await;
+    let mut in_flight = FuturesUnordered::new();
+    let mut committing = std::pin::pin!(Fuse::terminated());
+    loop {
+        let now = clock::now();
+        if now < *leader_until.borrow() && worker.uncommitted() < BATCH_MAX {
+            let capacity = worker.backoff.limit(config.concurrency, now).saturating_sub(in_flight.len());
+            let mut replica = lock(outbox.node.replica());
+            worker.report_drops(&mut replica, now);
+            for job in worker.next_jobs(&replica, capacity, now) {
+                in_flight.push(async move { (receiver.deliver(&job.event).await, job) });
+            }
+        }
+        if committing.is_terminated() && worker.uncommitted() > 0 {
+            let results = v1::HookResults { hook: worker.id, ..std::mem::take(&mut worker.results) };
+            committing.set(commit(outbox, results).fuse());
+        }
+        tokio::select! {
+            Some((result, job)) = in_flight.next() => {
+                worker.finish(&mut lock(outbox.node.replica()), &job, result);
+            }
+            numbers = &mut committing => numbers.into_iter().for_each(|number| worker.schedule.remove(number)),
+            () = sleep(POLL_INTERVAL) => {}
+        }
+    }
+}
+
+/// Commits the hook's settings unless the machine has them. During an upgrade, waits for the new format.
+async fn register(outbox: &Outbox, settings: v1::HookSettings) -> Worker {
+    loop {
+        let format = {
+            let machine = &lock(outbox.node.replica()).machine;
+            if let Some((id, hook)) = machine.hooks().iter().find(|(_, hook)| hook.settings == settings) {
+                return Worker { id, name: settings.name, drops_reported: hook.dropped, ..Worker::default() };
+            }
+            machine.format()
+        };
+        if format >= FORMAT_HOOKS {
+            outbox.commit(Command::PutHook(settings.clone())).await;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the events' numbers once the results are committed.
+async fn commit(outbox: &Outbox, results: v1::HookResults) -> Vec<u64> {
+    loop {
+        let command = Command::HookResults(results.clone());
+        if let (true, ()) = tokio::join!(outbox.commit(command), sleep(POLL_INTERVAL)) {
+            return [results.delivered, results.dropped].concat();
+        }
+    }
+}
+
+impl Worker {
+    fn uncommitted(&self) -> usize {
+        self.results.delivered.len() + self.results.dropped.len()
+    }
+
+    fn next_jobs(&mut self, replica: &Replica, capacity: usize, now: LocalTime) -> Vec<Job> {
+        // The pending events may contradict later ones that the store has lost.
+        if replica.machine.is_rolled_back() {
+            return Vec::new();
+        }
+        let hooks = replica.machine.hooks();
+        self.schedule.remove_before(hooks.oldest(self.id).unwrap_or(u64::MAX));
+        if self.schedule.untried() < capacity {
+            for HookEvent { number, lease, .. } in hooks.events_from(self.id, self.unread).take(BATCH_MAX) {
+                self.schedule.add(number, lease.prefix);
+                self.unread = number + 1;
+            }
+        }
+        let next = || {
+            let number = self.schedule.take(now, self.backoff.is_failing())?;
+            let event = hooks.events_from(self.id, number).next()?;
+            Some(Job { number, queued_at: ClusterTime::from_millis(event.row.at_ms), event: payload(event)? })
+        };
+        std::iter::from_fn(next).take(capacity).collect()
+    }
+
+    fn finish(&mut self, replica: &mut Replica, job: &Job, result: Result<(), Failure>) {
+        let now = clock::now();
+        let Err(Failure { reason, detail, is_permanent, is_unavailable }) = result else {
+            self.backoff = Backoff::default();
+            self.results.delivered.push(job.number);
+            if !self.schedule.has_failures() && replica.hook_problems.remove(&self.name).is_some() {
+                self.report(replica, "delivery resumed", "the receiver is accepting events", false, now);
+            }
+            return;
+        };
+        let is_hopeless = !self.backoff.is_failing()
+            && self.schedule.has_failed(job.number)
+            && job.queued_at + RETRY_FOR <= replica.machine.time();
+        if is_unavailable {
+            self.backoff.record_failure(now);
+        } else {
+            self.backoff = Backoff::default();
+        }
+        let (hook, id, dropped) = (&self.name, &job.event.id, is_permanent || is_hopeless);
+        // Log reference: A hook's receiver did not accept an event, which is retried unless `dropped` is true. `detail`
+        // has the connection error or the program's error output. See `leasehold hooks`.
+        tracing::warn!(
+            event = "hook_failed",
+            hook,
+            id,
+            reason,
+            detail,
+            dropped,
+            "cannot deliver a lease event"
+        );
+        if dropped {
+            return self.results.dropped.push(job.number);
+        }
+        self.schedule.retry_later(job.number, now);
+        if replica.hook_problems.insert(self.name.clone(), reason.clone()).is_none() {
+            self.report(replica, "delivery failing", &reason, true, now);
+        }
+    }
+
+    fn report_drops(&mut self, replica: &mut Replica, now: LocalTime) {
+        let dropped = replica.machine.hooks().named(&self.name).map_or(0, |(_, hook)| hook.dropped);
+        if dropped > self.drops_reported
+            && self.report(replica, "events dropped", &format!("{dropped} in total"), true, now)
+        {
+            self.drops_reported = dropped;
+        }
+    }
+
+    /// Records an event in the journal. Returns false if the rate limit suppressed it.
+    fn report(
+        &mut self,
+        replica: &mut Replica,
+        what: &'static str,
+        why: &str,
+        is_alarm: bool,
+        now: LocalTime,
+    ) -> bool {
+        let is_due = self.reports.admit(what, now);
+        if is_due {
+            replica.record_event(&format!("hook {}", self.name), what, why, is_alarm);
+        }
+        is_due
+    }
+}

@@ -1,0 +1,127 @@
+//! Lists and removes lease hooks, and warns about their problems.
+
+use std::time::Duration;
+
+use leasehold_proto::time::format_millis;
+use leasehold_proto::v1::{self, Warning, WarningCode};
+use leasehold_store_core::machine::{Command, FORMAT_HOOKS, Hook, Outcome};
+use tonic::Status;
+
+use super::{AdminService, errors};
+use crate::replica::{Replica, lock};
+
+/// Long enough for a receiver to restart without a warning.
+const LAG_MAX_SECS: u64 = 300;
+/// Matches the alert `LeaseholdHookEventsDropped`.
+const DROPS_SHOWN_FOR: Duration = Duration::from_secs(3600);
+
+impl Replica {
+    fn has_own_hook(&self, name: &str) -> bool {
+        self.own_hooks.iter().flatten().any(|own| own.name == name)
+    }
+
+    pub(super) fn hook_infos(&self) -> Vec<v1::HookInfo> {
+        self.machine.hooks().iter().map(|(id, hook)| self.hook_info(id, hook)).collect()
+    }
+
+    fn hook_info(&self, id: u64, hook: &Hook) -> v1::HookInfo {
+        let v1::HookSettings { name, events, links, pools, queue_limit_bytes } = hook.settings.clone();
+        let Hook { pending, delivered, dropped, queue_bytes, .. } = *hook;
+        let oldest = self.machine.hooks().events_from(id, 0).next();
+        let problem = if self.has_own_hook(&name) {
+            self.hook_problems.get(&name).filter(|_| pending > 0).cloned()
+        } else {
+            Some("the hook is not in the leader's file".to_owned())
+        };
+        v1::HookInfo {
+            lag_secs: oldest
+                .map_or(0, |event| self.time().as_millis().saturating_sub(event.row.at_ms) / 1000),
+            problem: problem.filter(|_| self.manager.is_leading()).unwrap_or_default(),
+            name,
+            events,
+            links,
+            pools,
+            pending,
+            delivered,
+            dropped,
+            queue_bytes,
+            queue_limit_bytes,
+        }
+    }
+
+    pub(super) fn hook_warnings(&self) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        for (id, hook) in self.machine.hooks().iter() {
+            let v1::HookInfo { name, links, pools, pending, lag_secs, dropped, problem, .. } =
+                self.hook_info(id, hook);
+            let mut warn =
+                |code, text: String| warnings.push(Warning::new(code, format!("hook {name} {text}")));
+            if lag_secs > LAG_MAX_SECS {
+                let why = if problem.is_empty() { "the receiver is not keeping up" } else { &problem };
+                let lag = format_millis(lag_secs * 1000);
+                warn(WarningCode::HookLagging, format!("is {lag} behind ({pending} pending): {why}"));
+            }
+            if dropped > 0 && self.time() < hook.dropped_at + DROPS_SHOWN_FOR {
+                let text = format!("has dropped events in the last hour ({dropped} in total)");
+                warn(WarningCode::HookEventsDropped, text);
+            }
+            let Some(network) = self.machine.network() else { continue };
+            for link in links.iter().filter(|name| network.links.iter().all(|link| link.name != **name)) {
+                warn(WarningCode::HookMisconfigured, format!("selects link {link}, which does not exist"));
+            }
+            for pool in pools.iter().filter(|name| network.pools.iter().all(|pool| pool.name != **name)) {
+                warn(WarningCode::HookMisconfigured, format!("selects pool {pool}, which does not exist"));
+            }
+        }
+        warnings
+    }
+
+    /// How this node's file differs from the cluster's hooks. Without a warning, that would show only after an
+    /// election.
+    pub(crate) fn hook_mismatch(&self) -> Option<Warning> {
+        let (own, hooks) = (self.own_hooks.as_ref()?, self.machine.hooks());
+        // A node that has just joined has no state to compare with.
+        self.machine.network()?;
+        let mut names = hooks.iter().map(|(_, hook)| &hook.settings.name);
+        let text = if let Some(name) = names.find(|name| !self.has_own_hook(name)) {
+            format!("hook {name} is missing from this node's file")
+        } else {
+            let name = &own.iter().find(|own| hooks.iter().all(|(_, hook)| hook.settings != **own))?.name;
+            match hooks.named(name) {
+                Some(_) => format!("hook {name} has other filters or another queue size than on the leader"),
+                None if self.machine.format() < FORMAT_HOOKS => {
+                    format!("hook {name} is inactive until all store nodes are upgraded")
+                }
+                None => format!("hook {name} is inactive because it is missing from the leader's file"),
+            }
+        };
+        Some(Warning::new(WarningCode::HookMisconfigured, text))
+    }
+}
+
+impl AdminService {
+    pub(super) async fn handle_remove_hook(
+        &self,
+        name: &str,
+        by: &str,
+    ) -> Result<v1::RemoveHookAnswer, Status> {
+        self.prepare_write().await?;
+        self.require_format(FORMAT_HOOKS)?;
+        if lock(&self.replica).has_own_hook(name) {
+            return Err(Status::failed_precondition(format!(
+                "hook {name} is still configured on {}: delete it from every store node's file and restart the \
+                 nodes first",
+                self.name
+            )));
+        }
+        let unknown = || Status::not_found("there is no hook with that name: see `leasehold hooks`");
+        lock(&self.replica).machine.hooks().named(name).ok_or_else(unknown)?;
+        let discarded = match self.propose(Command::RemoveHook(name.to_owned())).await? {
+            Outcome::HookRemoved(discarded) => discarded.ok_or_else(unknown)?,
+            other => return Err(errors::unexpected(&other)),
+        };
+        let reason = format!("{by}; pending events discarded: {discarded}");
+        lock(&self.replica).record_event(&format!("hook {name}"), "removed", &reason, false);
+        Ok(v1::RemoveHookAnswer { discarded })
+    }
+}

@@ -1,0 +1,4 @@
+//! Lease hooks in a real cluster.
+
+pub(crate) mod delivery;
+mod programs;
