@@ -54,7 +54,8 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     });
     if !route.requests.is_empty() {
         let content = route.requests.iter().map(|(media, schema)| (*media, json!({ "schema": schema })));
-        operation["requestBody"] = json!({ "required": true, "content": Value::from_iter(content) });
+        operation["requestBody"] =
+            json!({ "required": route.method == "PUT", "content": Value::from_iter(content) });
     }
     operation
 }

@@ -112,6 +112,9 @@ fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
     if route.requests.is_empty() && !matches!(call.body.trim_ascii(), b"" | b"{}" | b"null") {
         return Err(Problem::invalid("this route takes no body; put its parameters in the query"));
     }
+    if route.method == "PUT" && call.body.is_empty() {
+        return Err(Problem::invalid("the body is empty; send the whole resource"));
+    }
     for name in ["If-Match", "If-None-Match"] {
         let is_checked = route.headers.iter().any(|(known, _)| *known == name);
         if route.method != "GET" && !is_checked && call.headers.contains_key(name) {
