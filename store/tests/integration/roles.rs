@@ -157,10 +157,14 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
+    let channels = Role::ALL.map(|role| (role, direct(&cluster, &leader, role)));
     for (call, path) in &calls {
-        for role in Role::ALL {
-            let expected = table[call].contains(&role);
-            assert_eq!(is_allowed(direct(&cluster, &leader, role), path).await, expected, "{call} as {role}");
+        for (role, channel) in &channels {
+            assert_eq!(
+                is_allowed(channel.clone(), path).await,
+                table[call].contains(role),
+                "{call} as {role}"
+            );
         }
     }
     for role in Role::READERS {
