@@ -35,7 +35,10 @@ if [ "${1:-}" = test-system ] || [ "${1:-}" = alerts ]; then
     need python3-scapy "/usr/bin/python3 -c 'import scapy'"
 fi
 if [ "${1:-}" = test-system ]; then
+    need python3-venv "python3 -c 'import ensurepip'"
     # For docs/examples.
+    need ansible-core "command -v ansible-playbook"
+    need jq "command -v jq"
     need protobuf-compiler "test -x /usr/bin/protoc"
     need protobuf-compiler-grpc "command -v grpc_python_plugin"
     need python3-grpcio "/usr/bin/python3 -c 'import grpc'"

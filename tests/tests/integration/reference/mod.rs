@@ -1,6 +1,7 @@
 //! Generates reference pages of the manual and checks that the committed copies are current.
 
 mod cli;
+pub(crate) mod http;
 mod log_events;
 pub(crate) mod metrics;
 
