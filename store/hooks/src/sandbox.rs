@@ -21,16 +21,14 @@ const SYSTEM_READ: &str = "/bin /sbin /lib /lib64 /usr/bin /usr/sbin /usr/lib /u
     /etc/ld.so.cache /etc/passwd /etc/group /etc/localtime /etc/os-release /etc/mime.types \
     /etc/nsswitch.conf /etc/hosts /etc/host.conf /etc/resolv.conf /etc/gai.conf /etc/services /etc/protocols \
     /etc/ssl/certs /etc/ssl/openssl.cnf /etc/pki/ca-trust /etc/pki/tls/openssl.cnf /etc/crypto-policies \
-    /dev/zero /dev/random /dev/urandom";
+    /etc/python3.11 /etc/python3.12 /etc/python3.13 /etc/python3.14 /dev/zero /dev/random /dev/urandom";
 const SYSTEM_WRITE: &str = "/dev/null /dev/log";
 
 /// Builds the rules without enforcing them.
 pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
-    let mut rules = deny_all().map_err(|error| {
-        format!(
-            "programs need Landlock, which is unavailable ({error}); use Linux 5.13 or later with `landlock` in \
-             /sys/kernel/security/lsm and allow its system calls, or use a webhook"
-        )
+    let mut rules = deny_all().map_err(|_| {
+        "programs need Landlock, which is unavailable; use Linux 5.13 or later with `landlock` in \
+         /sys/kernel/security/lsm and allow its system calls, or use a webhook"
     })?;
     let protected: Vec<_> = program.protected.iter().filter_map(|path| resolve(path)).collect();
     let system = |paths: &'static str| paths.split(' ').map(PathBuf::from).filter(|path| path.exists());
