@@ -256,7 +256,7 @@ fn span_text(span: TimeSpan) -> String {
     }
 }
 
-pub fn is_reportable(gap: &TimeSpan) -> bool {
+fn is_reportable(gap: &TimeSpan) -> bool {
     gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS
 }
 

@@ -67,7 +67,7 @@ impl RegistrationView {
 }
 
 /// Fetches all pages of matching registrations.
-pub async fn list(
+async fn list(
     access: &StoreAccess,
     mut request: v1::ListRegistrationsRequest,
 ) -> Result<Vec<RegistrationView>, AdminError> {

@@ -123,7 +123,7 @@ impl HostReservation {
             return Err("mac: cannot be combined with `macs`; keep only one".to_owned());
         }
         self.macs.extend(self.mac.take());
-        if self.options.is_array() {
+        if matches!(self.options, Value::Array(_) | Value::Number(_) | Value::Bool(_)) {
             return Err(r#"options: expected an object such as {"dns_servers": ["2001:db8::53"]}"#.to_owned());
         }
         let mut host = v1::Host { name: name.to_owned(), ..Default::default() };

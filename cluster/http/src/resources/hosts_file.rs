@@ -22,6 +22,7 @@ use crate::route::Route;
 
 // An import uses a store node's memory, and other heavy requests wait for it. The command has none of these limits.
 const BYTES_MAX: usize = 8 << 20;
+const LINES_MAX: usize = 100_000;
 const COPIED_MAX: usize = 200_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -90,6 +91,18 @@ impl From<ImportReport> for HostImport {
     }
 }
 
+fn check_lines(text: &str) -> Result<(), Problem> {
+    if text.lines().count() > LINES_MAX {
+        let detail = format!("the file exceeds {LINES_MAX} lines; split it, or use `leasehold hosts import`");
+        return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", detail));
+    }
+    // `curl -d` removes line breaks, which would leave a long header and nothing to import.
+    if !text.contains(['\n', '\r']) && !text.trim_start().starts_with(['[', '{']) {
+        return Err(Problem::invalid("the file has no rows; with curl, use --data-binary instead of -d"));
+    }
+    Ok(())
+}
+
 async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     let ImportQuery { dry_run, allow_lease_loss } = call.query()?;
     let Call { access, body, .. } = call;
@@ -97,6 +110,7 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
         ImportOptions { file: None, dry_run, copied_max: COPIED_MAX, refuse_lease_loss: !allow_lease_loss };
     let work = move || -> Result<HostImport, Problem> {
         let (text, is_guessed) = spreadsheet_text(&body).map_err(Problem::invalid)?;
+        check_lines(&text)?;
         let import = tokio::time::timeout(TIMEOUT, hosts::import(&access, &text, is_guessed, &options));
         let report = Handle::current().block_on(import).map_err(|_| {
             let detail =

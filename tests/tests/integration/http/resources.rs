@@ -111,6 +111,8 @@ fn files_are_previewed_imported_and_exported(site: &Site, api: &Client) {
     let names = Vec::from_iter((1000..2100).map(|n| format!("h{n}")));
     let rows: String = names.iter().map(|name| format!("{name};0009{}\r\n", &name[1..])).collect();
     let file = format!("\u{feff}Name;DUID\r\nbad;xyz\r\n{rows}");
+    import("", &file.replace("\r\n", "")).expect(400);
+    import("", &file.repeat(100)).expect(413);
     let preview = import("?dry_run=true", &file).expect(200);
     assert_eq!(
         (&preview["changes"][0]["name"], &preview["refused"][0]["line"]),

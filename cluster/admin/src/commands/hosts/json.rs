@@ -64,7 +64,8 @@ impl<'t> Iterator for Objects<'t> {
 }
 
 fn cell(key: &str, value: &Value) -> Result<String, String> {
-    let value = toml::Value::try_from(value).map_err(|error| format!("{key}: {error}"))?;
+    let value = toml::Value::try_from(value)
+        .map_err(|_| format!("{key}: contains `null` or a number that is too large"))?;
     Ok(host_cell(key, &value))
 }
 

@@ -14,7 +14,7 @@ use crate::confirm;
 use crate::options::GlobalOptions;
 use crate::selectors::parse_lease;
 pub use quarantine::{QuarantineAction, parse_quarantine_ms};
-pub use view::{LeaseView, path_of};
+pub use view::LeaseView;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseAction {

@@ -66,7 +66,7 @@ pub struct LeaseView {
 }
 
 /// The relay and port through which the client was last seen. The other fields are empty.
-pub fn path_of(info: &v1::LeaseInfo) -> ClientView {
+fn path_of(info: &v1::LeaseInfo) -> ClientView {
     let path = || relay_path::parse(Lease::try_from(info.lease.as_ref()?).ok()?.extra?.relay()?);
     ClientView::from(&v1::Holder { path: path(), ..Default::default() })
 }
