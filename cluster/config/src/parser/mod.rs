@@ -26,4 +26,4 @@ pub(crate) use merge::parse_merged;
 pub use outline::Shape;
 pub use problems::{Checked, Problems};
 pub use source::{BYTES_MAX, Source, spreadsheet_text};
-pub use syntax::{editable_text, parse};
+pub use syntax::{check_upload_size, parse, uploaded_text};

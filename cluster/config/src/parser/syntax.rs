@@ -16,6 +16,9 @@ use super::{confusables, duplicates, json};
 /// 400,000 minimal hosts, stays below these limits.
 const TOKENS_MAX: usize = 10_000_000;
 const TABLES_MAX: usize = 1_000_000;
+/// Uploads are parsed in a store node, which must not run out of memory.
+const UPLOAD_TOKENS_MAX: usize = 1_000_000;
+const UPLOAD_TABLES_MAX: usize = 50_000;
 /// In larger files only the first syntax error is reported, because the parser may store one for every byte.
 const RECOVERY_BYTES_MAX: usize = 2 << 20;
 
@@ -43,6 +46,17 @@ fn check_size(
         previous = token.kind();
     }
     Ok((tokens, tables))
+}
+
+/// Refuses uploaded files that would together take too much memory to parse.
+pub fn check_upload_size<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<(), String> {
+    match texts.into_iter().try_fold((0, 0), |counted, text| check_size(text, counted)) {
+        Ok((..=UPLOAD_TOKENS_MAX, ..=UPLOAD_TABLES_MAX)) => Ok(()),
+        _ => Err(format!(
+            "the upload exceeds the limit of {UPLOAD_TOKENS_MAX} tokens or {UPLOAD_TABLES_MAX} tables; use \
+             `leasehold network apply`"
+        )),
+    }
 }
 
 /// Parses the source and records syntax errors.
@@ -143,8 +157,9 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
 }
 
 /// Decodes an uploaded file. As with [`Source::read`], invalid UTF-8 is tolerated only in comments.
-pub fn editable_text(bytes: &[u8]) -> Result<String, String> {
+pub fn uploaded_text(bytes: &[u8]) -> Result<String, String> {
     let (text, undecoded) = decode(bytes)?;
+    check_upload_size([text.as_str()])?;
     if undecoded.is_empty() {
         return Ok(text);
     }

@@ -7,13 +7,14 @@ use axum::response::IntoResponse;
 use leasehold_admin::client::AdminError;
 use leasehold_admin::commands::network::fetch_version;
 use leasehold_admin::view::prefix_text;
+use leasehold_config::parser::check_upload_size;
 use leasehold_config::{NetworkConfig, edit_link, written_link};
 use leasehold_proto::v1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::network_change::{Draft, Edit, NetworkChange, Source, apply, change_route};
+use super::network_change::{Draft, Edit, NetworkChange, Source, apply, change_route, invalid_file};
 use crate::call::{Call, Page, Stale, blocking, cursor, limit, position};
 use crate::problem::Problem;
 use crate::route::Route;
@@ -90,6 +91,7 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     if call.body.trim_ascii().is_empty() {
         return Err(Problem::invalid("the body is empty; send the link as a JSON object"));
     }
+    check_upload_size([&*String::from_utf8_lossy(&call.body)]).map_err(Problem::invalid)?;
     let LinkTable(link) = call.json()?;
     apply(&call, async || draft(&call, Some(link.clone())).await).await
 }
@@ -109,7 +111,7 @@ async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, P
             (true, None) => format!("link {name} removed"),
         };
         let source = edit_link(&base.files, &name, link).map_err(Problem::invalid)?;
-        let file = NetworkConfig::check_files(&source).map_err(Problem::invalid)?;
+        let file = NetworkConfig::check_files(&source).map_err(invalid_file)?;
         Ok(Draft { file, source, note, edit: Some(Edit { base, existed }) })
     })
     .await?

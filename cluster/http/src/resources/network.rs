@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use leasehold_admin::commands::network::{
     active_network, as_file, fetch_version, require_valid, source_files, stored_source,
 };
-use leasehold_config::parser::{Checked, editable_text, is_json};
+use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};
 use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, network_view};
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
@@ -16,13 +16,13 @@ use serde_json::{Map, Value};
 
 use super::network_change::{
     Draft, NetworkChange, NetworkFile, PROBLEMS_MAX, Source, Tag, apply, change_route, differences,
+    invalid_file,
 };
 use crate::call::{Call, Stale, blocking};
 use crate::problem::Problem;
 use crate::route::Route;
 
-/// The largest source that the store keeps, with room for JSON's escapes. Parsing takes many times as much memory on
-/// a store node, so larger networks are left to the command line.
+/// The largest source that the store keeps, with room for JSON's escapes.
 const BODY_MAX: usize = 5 << 20;
 const NAME_MAX: usize = 255;
 
@@ -162,7 +162,7 @@ async fn source(call: Call) -> Result<Response, Problem> {
 async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors>, Problem> {
     let body = call.body.clone();
     blocking(move || {
-        let text = editable_text(&body).map_err(Problem::invalid)?;
+        let text = uploaded_text(&body).map_err(Problem::invalid)?;
         if !is_json(&text) {
             return Ok(NetworkConfig::check_text("network.toml", &text));
         }
@@ -170,6 +170,7 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
             return Ok(NetworkConfig::check_text("network.json", &text));
         }
         let NetworkFiles { files, .. } = serde_json::from_str(&text).map_err(Problem::invalid)?;
+        check_upload_size(files.iter().map(|file| file.text.as_str())).map_err(Problem::invalid)?;
         // Every error repeats the name.
         if files.iter().any(|file| file.name.len() > NAME_MAX) {
             return Err(Problem::invalid(format!("files: a name exceeds the limit of {NAME_MAX} bytes")));
@@ -182,7 +183,7 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
 
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     apply(&call, async || {
-        let file = read(&call).await?.map_err(Problem::invalid)?;
+        let file = read(&call).await?.map_err(invalid_file)?;
         Ok(Draft { source: source_files(&file), file, note: String::new(), edit: None })
     })
     .await

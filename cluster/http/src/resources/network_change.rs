@@ -7,7 +7,7 @@ use leasehold_admin::client::StoreAccess;
 use leasehold_admin::commands::network::{Plan, as_text, fetch_version, keep_joined, stored_source, view};
 use leasehold_common::exit::Failure;
 use leasehold_config::parser::Checked;
-use leasehold_config::{NetworkConfig, compare, resolve_against};
+use leasehold_config::{ConfigErrors, NetworkConfig, compare, resolve_against};
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use prost::Message;
@@ -273,6 +273,12 @@ async fn attempt(
         change.warnings.extend(applied.late_notes());
         NetworkChange { changed: applied.is_changed(), version: applied.version, ..change }
     }))
+}
+
+/// Omits the warnings, which would hide the reason for the refusal.
+pub(super) fn invalid_file(mut errors: ConfigErrors) -> Problem {
+    errors.0.retain(|error| !error.is_warning);
+    Problem::invalid(errors)
 }
 
 fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {

@@ -58,6 +58,9 @@ fn files_are_checked(viewer: &Client) {
     let found = check(NETWORK.replace("rapid_commit", "rapid_comit").as_bytes());
     assert_eq!((&found["valid"], &found["problems"][0]["line"]), (&json!(false), &json!(9)));
     assert!(check(b"include = 'store-1.toml'")["problems"].to_string().contains("was not sent"));
+    let half = json!({ "name": "a", "text": "[[link]]\n".repeat(30_000) });
+    let refusal = viewer.post("/v1/network/check", &json!({ "files": [half, half] })).expect(400);
+    assert!(refusal.to_string().contains("50000 tables"));
     put(viewer, "", NETWORK).expect(403);
     viewer.put("/v1/links/new", &link(2)).expect(403);
 }
