@@ -54,32 +54,21 @@ pub(crate) fn format_table(sessions: &[v1::FrontendInfo], wide: bool) -> String 
     brief_text(&rows, 6, wide)
 }
 
-/// The session's state, as in the console's JSON.
-pub fn state_of(info: &v1::FrontendInfo) -> &'static str {
+/// The label that tables show for a frontend or session state.
+pub fn state_label(info: &v1::FrontendInfo) -> &'static str {
     match info {
         _ if info.epoch == 0 => "never seen",
         v1::FrontendInfo { removed: true, .. } => "removed",
-        v1::FrontendInfo { closed: true, .. } => "closed",
+        v1::FrontendInfo { closed: true, .. } => "stopped",
         v1::FrontendInfo { declared_down: true, .. } => "declared down",
-        v1::FrontendInfo { proven_gone: true, .. } => "proven gone",
+        v1::FrontendInfo { proven_gone: true, .. } => "terminated",
         v1::FrontendInfo { current: false, .. } => "superseded",
         v1::FrontendInfo { ended: true, .. } => "ended",
+        v1::FrontendInfo { draining: true, heard: Some(false), .. } => "down (draining)",
         v1::FrontendInfo { draining: true, .. } => "draining",
-        v1::FrontendInfo { live: false, .. } => "not heard",
+        v1::FrontendInfo { live: false, heard: Some(true), .. } => "not serving",
+        v1::FrontendInfo { live: false, .. } => "down",
         _ if !info.links_down.is_empty() => "link down",
-        _ => "live",
-    }
-}
-
-/// The label that tables show for a frontend or session state.
-pub fn state_label(info: &v1::FrontendInfo) -> &'static str {
-    match state_of(info) {
-        "live" => "up",
-        "not heard" if info.heard == Some(true) => "not serving",
-        "not heard" => "down",
-        "draining" if info.heard == Some(false) => "down (draining)",
-        "closed" => "stopped",
-        "proven gone" => "terminated",
-        other => other,
+        _ => "up",
     }
 }
