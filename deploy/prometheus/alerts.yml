@@ -212,6 +212,24 @@ groups:
           summary: "Store node {{ $labels.instance }} cannot write its lease history"
           description: Run `leasehold status` for the cause. Check disk space and the history file or syslog destination.
 
+      - alert: LeaseholdHookLagging
+        expr: max by (job, hook) (last_over_time(leasehold_hook_lag_seconds[1m])) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Hook {{ $labels.hook }} is behind"
+          description: Run `leasehold hooks` for the cause. Fix the receiver before the queue fills and drops events.
+
+      - alert: LeaseholdHookEventsDropped
+        # The count is replicated and moves with the leader, so increase() would miss drops around an election.
+        expr: |
+          max by (job, hook) (last_over_time(leasehold_hook_events_dropped_total[1m]))
+          > min by (job, hook) (min_over_time(leasehold_hook_events_dropped_total[60m]))
+        labels: {severity: warning}
+        annotations:
+          summary: "Hook {{ $labels.hook }} has dropped lease events"
+          description: Run `leasehold hooks` and fix the receiver, then update it from `leasehold leases`.
+
   - name: leasehold-upkeep
     rules:
       - alert: LeaseholdCertificateExpiresIn30Days

@@ -101,6 +101,8 @@ gradual_faults() {
 
     cause "19 clients in a pool of 20" PoolNearlyFull StatusWarns
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
+    cause "400 leases for a hook whose receiver is down" HookLagging HookEventsDropped
+    clients 6 "fe-a fe-b" --clients 400 --rate 100/s --duration 6s
     cause "7 clients on a link limited to 8 leases" LinkCrowded
     clients 5 "fe-a fe-b" --clients 7 --rate 10/s --duration 2s
     cause "store-2 has a certificate that expires in 20 days" CertificateExpiresIn30Days
@@ -133,7 +135,7 @@ gradual_faults() {
     clients 2 "fe-a fe-b" --clients 3 --rate 10/s --duration 3s
     cause "disk writes on store-2 hang" DiskHangs
     echo hang >store-2.disk
-    expect PoolFull DiskHangs
+    expect PoolFull DiskHangs HookEventsDropped HookLagging
     rm store-2.disk
     expect_resolved DiskHangs DiskFilling
 }

@@ -77,8 +77,9 @@ write_networks() {
         link 3 lab 2001:db8:3::100/120 'autonomy = "40s"'
         link 4 printer 2001:db8:4::1-2001:db8:4::1
         link 5 hall 2001:db8:5::/64 'autonomy = "unlimited"' | sed '/^prefixes/a limits = { leases_per_link = 8 }'
+        link 6 cable 2001:db8:6::/64 'autonomy = "unlimited"'
         printf '[[relationship]]\nname = "pair"\nprimary = "fe-a"\nsecondary = "fe-b"\n'
-        printf 'pools = ["lan", "guests", "lab", "printer", "hall"]\n'
+        printf 'pools = ["lan", "guests", "lab", "printer", "hall", "cable"]\n'
     } >network.toml
     {
         link 1 lan 2001:db8:1::/64
@@ -139,6 +140,9 @@ set_up() {
     for name in calm-{store,fe}; do write_node "$name" calm-store; done
     { echo '[admin]'; store_list store-{1,2,3}; tls admin anna; } >admin.toml
     { echo '[admin]'; store_list calm-store; tls admin bob; } >calm-admin.toml
+    (umask 077; echo "whsec_$(head -c 24 /dev/urandom | base64)" >hook.secret)
+    printf '%s\n' '[[hook]]' 'name = "billing"' 'url = "http://[::1]:9"' 'secret_file = "hook.secret"' \
+        'links = ["cable"]' 'queue_size = "64KiB"' | tee -a store-{1,2,3}.toml >/dev/null
     write_networks
     for name in "${!number[@]}"; do start "$name"; done
     within 60 admin network apply network.toml

@@ -72,3 +72,18 @@ tests:
       - expr: count by (alertname, alertstate, job) (ALERTS)
         eval_time: 16m
         exp_samples: [{labels: '{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold-north"}', value: 1}]
+
+  - name: hook alerts span a leader change, and old drops do not fire one
+    interval: 15s
+    input_series:
+      - {series: 'leasehold_hook_lag_seconds{job="leasehold",instance="store-1",hook="billing"}', values: 0+15x12 stale}
+      - {series: 'leasehold_hook_lag_seconds{job="leasehold",instance="store-2",hook="billing"}', values: _x14 210+15x14}
+      - {series: 'leasehold_hook_events_dropped_total{job="leasehold",instance="store-1",hook="billing"}', values: 7x12 stale}
+      - {series: 'leasehold_hook_events_dropped_total{job="leasehold",instance="store-2",hook="billing"}', values: _x14 9x14}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseholdHookLagging"}', value: 1}
+          - {labels: '{alertname="LeaseholdHookEventsDropped"}', value: 1}
