@@ -1,22 +1,27 @@
 import { useEffect, useRef } from "react";
-import { tryAgain } from "./api";
+import { connection } from "./api";
 import { Client } from "./clients/Client";
+import { Leases } from "./clients/Leases";
 import { Search, SearchBox } from "./clients/Search";
-import { type Cluster, ClusterContext, usePolledCluster } from "./cluster";
-import { ActionProvider } from "./components/Action";
+import { type Cluster, ClusterContext } from "./cluster";
+import { ActionProvider, Button } from "./components/Action";
 import { Problem } from "./components/Problem";
 import { Theme } from "./components/Theme";
 import { Events } from "./Events";
-import { duration } from "./format";
-import { DraftProvider } from "./network/draft";
+import { dateTime } from "./format";
+import { Hosts } from "./hosts/Hosts";
 import { Network } from "./network/Network";
 import { Overview } from "./overview/Overview";
+import { usePolledCluster } from "./poll";
 import { Pools } from "./pools/Pools";
 import { href, useRoute } from "./route";
+import { logOut, useSession } from "./session";
 
 const TITLES = new Map([
   ["", "Overview"],
   ["pools", "Pools"],
+  ["leases", "Leases"],
+  ["hosts", "Hosts"],
   ["clients", "Clients"],
   ["events", "Events"],
   ["network", "Network"],
@@ -24,6 +29,7 @@ const TITLES = new Map([
 
 export function App() {
   const { cluster, error } = usePolledCluster();
+  const user = useSession();
   const { page, subject } = useRoute();
   const section = page === "client" ? "clients" : TITLES.has(page) ? page : "";
   const main = useRef<HTMLElement>(null);
@@ -41,51 +47,47 @@ export function App() {
     return () => removeEventListener("hashchange", resetFocus);
   }, []);
   return (
-    <>
-      <header className="top">
-        <button type="button" className="skip" onClick={() => main.current?.focus()}>
-          Skip to content
-        </button>
-        <p className="brand">
-          Leasehold <span title={cluster?.source}>{name}</span>
-        </p>
-        <nav aria-label="Pages">
-          {[...TITLES].map(([target, title]) => (
-            <a key={target} href={href(target)} aria-current={target === section ? "page" : undefined}>
-              {title}
-            </a>
-          ))}
-        </nav>
-        <SearchBox query={page === "clients" ? subject : ""} />
-        {cluster?.user && <p className="quiet">{`${cluster.user.name} (${cluster.user.role})`}</p>}
-        <Theme />
-      </header>
-      <main ref={main} tabIndex={-1}>
-        <Problem>{error}</Problem>
-        {error ? (
-          <button type="button" onClick={tryAgain}>
-            Try again
+    <ClusterContext value={cluster}>
+      <ActionProvider>
+        <header className="top">
+          <button type="button" className="skip" onClick={() => main.current?.focus()}>
+            Skip to content
           </button>
-        ) : (
-          cluster?.problem && <StoreProblem cluster={cluster} />
-        )}
-        {cluster ? (
-          <ClusterContext value={cluster}>
-            <ActionProvider>
-              <DraftProvider>
-                <Page page={page} subject={subject} />
-              </DraftProvider>
-            </ActionProvider>
-          </ClusterContext>
-        ) : (
-          <h1>{error ? "Not connected" : "Connecting…"}</h1>
-        )}
-      </main>
-      <footer className="quiet">
-        {cluster && `Connected using ${cluster.source}. `}
-        <a href="licenses.txt">Licenses</a>
-      </footer>
-    </>
+          <p className="brand">
+            Leasehold <span>{name}</span>
+          </p>
+          <nav aria-label="Pages">
+            {[...TITLES].map(([target, title]) => (
+              <a key={target} href={href(target)} aria-current={target === section ? "page" : undefined}>
+                {title}
+              </a>
+            ))}
+          </nav>
+          <SearchBox query={page === "clients" ? subject : ""} />
+          {user.name && <p className="quiet">{`${user.name} (${user.role})`}</p>}
+          {["session", "token"].includes(user.method) && <Button verb="Log out" work={logOut} />}
+          <Theme />
+        </header>
+        <main ref={main} tabIndex={-1}>
+          <Problem>{error}</Problem>
+          {connection.isClosed && (
+            <Button
+              verb="Try again"
+              work={() => {
+                connection.isClosed = false;
+              }}
+            />
+          )}
+          {!error && cluster?.problem && <StoreProblem cluster={cluster} />}
+          {cluster ? <Page page={page} subject={subject} /> : <h1>{error ? "Not connected" : "Connecting…"}</h1>}
+        </main>
+        <footer className="quiet">
+          {user.source && `Connected using ${user.source}. `}
+          {user.method === "session" && `This session ends at ${dateTime(user.expires)}. `}
+          <a href="licenses.txt">Licenses</a>
+        </footer>
+      </ActionProvider>
+    </ClusterContext>
   );
 }
 
@@ -97,7 +99,7 @@ function StoreProblem({ cluster }: { cluster: Cluster }) {
         <strong>The store leader is unreachable.</strong> Frontend status is unavailable. Running frontends continue to
         serve clients from their reserves.
       </p>
-      <p>{`Last updated ${duration(cluster.age_ms)} ago from ${cluster.status.node}.`}</p>
+      <p>{`Last updated at ${dateTime(cluster.updated)} from ${cluster.status.node}.`}</p>
       <pre>{cluster.problem}</pre>
     </div>
   );
@@ -107,6 +109,10 @@ function Page({ page, subject }: { page: string; subject: string }) {
   switch (page) {
     case "pools":
       return <Pools key={subject} opened={subject} />;
+    case "leases":
+      return <Leases key={subject} filters={subject} />;
+    case "hosts":
+      return <Hosts />;
     case "clients":
       return <Search key={subject} text={subject} />;
     case "client":

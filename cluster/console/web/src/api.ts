@@ -1,71 +1,134 @@
-// Calls to the `leasehold console` process that serves this page.
-import { useCallback, useEffect, useState } from "react";
+// Calls to the HTTP API of the store node or `leasehold console` process that serves this page.
+import { useCallback, useEffect, useEffectEvent, useState } from "react";
+import { visible } from "./format";
+
+/** Whether `leasehold console` serves the page. Store nodes always use HTTPS. */
+export const isLocal = location.protocol === "http:";
 
 /** Moves the access key from the URL, where it could leak, to local storage, where other tabs can use it. */
 export function storeKey(): boolean {
-  const key = location.hash.match(/^#key=(\w+)/)?.[1];
+  const key = isLocal && location.hash.match(/^#key=(\w+)/)?.[1];
   if (!key) return false;
   localStorage.setItem("key", key);
   history.replaceState(null, "", "#/");
   return true;
 }
 
-/** Read once, so that this tab cannot switch to another cluster if a new console reuses the port. */
-let key: string | null | undefined;
-/** After a connection failure, another process may own the port and must not receive the key. */
-let isDisconnected = false;
+export const connection = {
+  /** Sent in place of a session cookie or certificate. */
+  bearer: null as string | null,
+  /** After `leasehold console` has exited, another process may own the port and must not receive the key. */
+  isClosed: false,
+  /** Without a leader, reads accept one node's possibly outdated data. */
+  isStale: false,
+  onUnauthenticated: () => {},
+};
 
-export function tryAgain() {
-  isDisconnected = false;
+/** Problem details (RFC 9457). */
+export class ApiError extends Error {
+  constructor(readonly problem: { status: number; detail: string; code?: string; report?: unknown }) {
+    super(problem.detail);
+  }
 }
 
-export async function post(name: string, request: object, signal?: AbortSignal): Promise<Response> {
-  const unreachable = new Error(
-    "cannot reach `leasehold console`. If it has exited, restart it and open the new link.",
-  );
-  if (isDisconnected) throw unreachable;
-  key ??= localStorage.getItem("key");
-  const response = await fetch(`api/${name}`, {
-    method: "POST",
-    headers: { Authorization: `Bearer ${key}` },
-    body: request instanceof Blob ? request : JSON.stringify(request),
-    signal,
-  }).catch(() => {
-    isDisconnected ||= !signal?.aborted;
-    throw unreachable;
-  });
-  if (!response.ok) throw new Error((await response.json()).error);
-  return response;
-}
-
-export async function call<T>(name: string, request: object = {}, signal?: AbortSignal): Promise<T> {
-  return (await post(name, request, signal)).json();
-}
-
+export const problemOf = (error: unknown) => (error instanceof ApiError ? error.problem : undefined);
+export const isUnavailable = (error: unknown) => [503, 504].includes(problemOf(error)?.status ?? 0);
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
-export interface CallState<T> {
-  data?: T;
-  error?: string;
-  refetch: () => void;
+/** Parameters that are empty, false or 0 are omitted. */
+export type Query = Record<string, string | number | boolean | null | undefined>;
+
+interface Options {
+  query?: Query;
+  body?: object;
+  headers?: Record<string, string>;
+  signal?: AbortSignal;
 }
 
-/** Makes a request and repeats it every `intervalMs`. On error, keeps the last response to the same request. */
-export function useCall<T>(name: string, request: object, intervalMs?: number): CallState<T> {
-  const body = JSON.stringify(request);
-  const [result, setResult] = useState<{ body: string; data?: T; error?: string }>();
+export const queryString = (query: Query) =>
+  `${new URLSearchParams(Object.entries(query).flatMap(([name, value]) => (value ? [[name, `${value}`]] : [])))}`;
+
+/** Parses JSON for display. Editors use `Response.json` instead, because they must send the text back unchanged. */
+export const parse = (json: string) =>
+  JSON.parse(json, (_, value) => (typeof value === "string" ? visible(value) : value));
+
+export async function send(method: string, path: string, { query, body, headers, signal }: Options = {}) {
+  const unreachable = new Error(
+    isLocal
+      ? "cannot reach `leasehold console`. If it has exited, restart it and open the new link."
+      : `cannot reach ${location.host}. If that store node is down, open the console on another one.`,
+  );
+  if (connection.isClosed) throw unreachable;
+  const parameters = queryString({ stale: method === "GET" && connection.isStale, ...query });
+  const isJson = body && !(body instanceof ArrayBuffer);
+  const response = await fetch(`v1/${path}${parameters && `?${parameters}`}`, {
+    method,
+    headers: {
+      ...(connection.bearer && { Authorization: `Bearer ${connection.bearer}` }),
+      ...(isJson && { "Content-Type": "application/json" }),
+      ...headers,
+    },
+    body: isJson ? JSON.stringify(body) : body,
+    signal,
+  }).catch(() => {
+    connection.isClosed ||= isLocal && !signal?.aborted;
+    throw unreachable;
+  });
+  if (response.ok) return response;
+  const { status } = response;
+  if (status === 401) connection.onUnauthenticated();
+  // A load balancer's error page is not JSON.
+  const problem = await response
+    .text()
+    .then(parse)
+    .catch(() => ({}));
+  throw new ApiError({ status, detail: `${location.host} responded with HTTP status ${status}`, ...problem });
+}
+
+export async function call<T = { warnings?: string[] }>(method: string, path: string, options?: Options): Promise<T> {
+  return parse(await (await send(method, path, options)).text());
+}
+
+export const get = <T>(path: string, query?: Query, signal?: AbortSignal) => call<T>("GET", path, { query, signal });
+
+export interface Page<T> {
+  items: T[];
+  next_cursor: string | null;
+}
+
+/** Reads every page of a list. */
+export async function getAll<T>(path: string, query?: Query, signal?: AbortSignal): Promise<T[]> {
+  const items: T[] = [];
+  let cursor: string | null = null;
+  do {
+    const page: Page<T> = await get(path, { ...query, limit: 10_000, cursor }, signal);
+    items.push(...page.items);
+    cursor = page.next_cursor;
+  } while (cursor);
+  return items;
+}
+
+/** Headers for a write that must fail if the resource has changed or, without an ETag, if it exists. */
+export const ifUnchanged = (etag?: string | null): Record<string, string> =>
+  etag ? { "If-Match": etag } : { "If-None-Match": "*" };
+
+/** Runs `load` when `inputs` change and every `intervalMs`. On error, keeps the last result for the same inputs. */
+export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: unknown, intervalMs?: number) {
+  const key = JSON.stringify(inputs);
+  const [result, setResult] = useState<{ key: string; data?: T; error?: string }>();
   const [round, setRound] = useState(0);
   const refetch = useCallback(() => setRound((round) => round + 1), []);
+  const start = useEffectEvent(load);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `round` triggers a refetch
   useEffect(() => {
     const abort = new AbortController();
     let timer: number | undefined;
     const done = (outcome: { data?: T; error?: string }) => {
       if (abort.signal.aborted) return;
-      setResult((old) => ({ body, data: old?.body === body ? old.data : undefined, ...outcome }));
+      setResult((old) => ({ key, data: old?.key === key ? old.data : undefined, ...outcome }));
       if (intervalMs) timer = window.setTimeout(refetch, intervalMs);
     };
-    call<T>(name, JSON.parse(body), abort.signal).then(
+    start(abort.signal).then(
       (data) => done({ data }),
       (error) => done({ error: messageOf(error) }),
     );
@@ -73,6 +136,6 @@ export function useCall<T>(name: string, request: object, intervalMs?: number): 
       abort.abort();
       clearTimeout(timer);
     };
-  }, [name, body, intervalMs, round, refetch]);
-  return { ...(result?.body === body ? result : {}), refetch };
+  }, [key, intervalMs, round, refetch]);
+  return { ...(result?.key === key ? result : {}), refetch };
 }

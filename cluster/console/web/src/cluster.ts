@@ -1,38 +1,74 @@
-// Cluster state, polled from the console process every second.
-import { createContext, useContext, useEffect, useState } from "react";
-import { call, messageOf } from "./api";
+// The cluster's state, which every page can read. poll.ts keeps it up to date.
+import { createContext, use } from "react";
 
 export interface Relationship {
   name: string;
   state: string;
-  reason: string | null;
+  reason: string;
   primary: string;
-  secondary: string | null;
+  secondary: string;
+}
+
+export interface Activity {
+  at_ms: number;
+  answers: number;
+  answer_times: number[];
+  reserve_pool: string;
+  reserve: number;
+  reserve_lasts_ms: number | null;
+}
+
+export interface FrontendInfo {
+  name: string;
+  epoch: number;
+  current: boolean;
+  live: boolean;
+  /** Null if the leader runs the first release. */
+  heard: boolean | null;
+  closed: boolean;
+  draining: boolean;
+  declared_down: boolean;
+  proven_gone: boolean;
+  ended: boolean;
+  removed: boolean;
+  ranges_granted: number;
+  links_down: string[];
+  activity: Activity | null;
+}
+
+export interface Rates {
+  /** Replies/s. */
+  answers: number;
+  /** The p50 and p99 latency, or 0 without replies. */
+  waits_us: [number, number];
 }
 
 export interface Frontend {
-  info: { name: string; live: boolean; draining: boolean; links_down: string[]; dirty_leases: number; version: string };
+  info: FrontendInfo;
   state: string;
   is_heard: boolean;
-  answers: number | null;
-  wait_us: number | null;
-  reserve: { pool: string; leases: number; lasts_ms: number | null } | null;
+  /** The recent samples of this process, oldest first. */
+  samples: Activity[];
+  rates?: Rates;
 }
 
 export interface StoreNode {
   name: string;
   address: string;
-  raft_id: number;
+  raft_id: string;
   role: string;
   reachable: boolean;
 }
 
+type StateCounts = { state: string; count: number }[];
+
+export const activeIn = (leases: StateCounts) => leases.find(({ state }) => state === "active")?.count ?? 0;
+
 /** Address and prefix counts are strings, because they can reach 2^64. */
 export interface Pool {
-  pool: string;
-  id: number;
-  link: string | null;
-  relationship: string | null;
+  name: string;
+  link?: string;
+  relationship: string;
   retired: boolean;
   shrinking: boolean;
   renew_only: boolean;
@@ -41,8 +77,8 @@ export interface Pool {
   granted: string;
   closed: string;
   free: string;
-  closed_for_ms: [number | null, number | null] | null;
-  leases: Record<string, number>;
+  closed_last: string | null;
+  leases: StateCounts;
   set_aside: number;
   shares: { frontend: string; free: number }[];
 }
@@ -56,15 +92,6 @@ export interface ClusterEvent {
   alarm: boolean;
 }
 
-export interface Point {
-  number: number;
-  unix_ms: number;
-  answers: Record<string, number>;
-  waits_us: [number | null, number | null];
-}
-
-export type Division = "hot-standby" | "load-balancing" | "any";
-
 /** All problems of one kind. */
 export interface Finding {
   code: string;
@@ -75,68 +102,49 @@ export interface Finding {
   remedy: string;
 }
 
+export interface Status {
+  cluster: string;
+  cluster_id: string;
+  incarnation: number;
+  node: string;
+  leader: string;
+  network_version: number;
+  leases: StateCounts;
+  fixed_leases: number;
+  relationships: Relationship[];
+  findings: Finding[];
+  hooks: { name: string; pending: number; lag_secs: number; delivered: number; dropped: number; problem: string }[];
+}
+
+interface Balancing {
+  answering?: string;
+  buckets?: string;
+}
+
+/** The active configuration, with the keys of the network file. */
+export interface Network {
+  link?: { name: string }[];
+  pool?: { name: string; link: string }[];
+  relationship?: ({ name: string } & Balancing)[];
+  auto?: Balancing;
+  zone?: unknown[];
+}
+
 export interface Cluster {
-  source: string;
-  /** Null without TLS, where there is no access control. */
-  user: { name: string; role: string } | null;
-  health: Finding[];
   /** Why the last poll failed. If set, state that only the leader has is unavailable. */
   problem: string | null;
-  age_ms: number;
-  status: {
-    cluster: string;
-    node: string;
-    network_version: number;
-    leases: Record<string, number>;
-    fixed_leases: number;
-    relationships: Relationship[];
-  };
-  divisions: Record<string, Division>;
+  updated: string;
+  status: Status;
+  network: Network;
   nodes: StoreNode[];
   frontends: Frontend[];
   pools: Pool[];
+  /** Newest first. */
   events: ClusterEvent[];
-  points: Point[];
-}
-
-const POLL_INTERVAL_MS = 1000;
-/** Keeps the page from looking live while the console process is suspended. */
-const TIMEOUT_MS = 8000;
-const POINTS_MAX = 3600;
-/** The data is newer than this while the store is responsive. */
-const STALE_MS = 4000;
-
-export function usePolledCluster() {
-  const [state, setState] = useState<{ cluster?: Cluster; error?: string }>({});
-  useEffect(() => {
-    let points: Point[] = [];
-    let timer: number;
-    const poll = async () => {
-      try {
-        const since = { point: points.at(-1)?.number ?? 0 };
-        const cluster = await call<Cluster>("overview", since, AbortSignal.timeout(TIMEOUT_MS));
-        points = [...points, ...cluster.points].slice(-POINTS_MAX);
-        if (cluster.age_ms > STALE_MS) cluster.problem ??= "the store is responding slowly";
-        setState({ cluster: { ...cluster, points } });
-      } catch (failure) {
-        const error = messageOf(failure);
-        points = [];
-        setState(({ cluster }) => ({ cluster: cluster && { ...cluster, problem: error }, error }));
-      }
-      timer = window.setTimeout(poll, POLL_INTERVAL_MS);
-    };
-    poll();
-    return () => clearTimeout(timer);
-  }, []);
-  return state;
+  /** Chart samples, with rates by frontend. */
+  points: { unix_ms: number; rates: Map<string, Rates | undefined> }[];
 }
 
 export const ClusterContext = createContext<Cluster | undefined>(undefined);
 
-export const useCluster = () => useContext(ClusterContext) as Cluster;
-
-/** Decides which buttons to show. The store enforces the permissions. */
-export function usePermissions() {
-  const role = useCluster().user?.role ?? "admin";
-  return { mayOperate: role !== "viewer", mayApply: role === "admin" };
-}
+export const useCluster = () => use(ClusterContext) as Cluster;

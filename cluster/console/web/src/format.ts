@@ -41,22 +41,21 @@ export const latency = (us: number) => (us > LATENCY_MAX_US ? `> ${micros(LATENC
 // The Swedish locale gives ISO 8601 with a space instead of the T.
 const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
 
-/** In the browser's time zone. */
-export const dateTime = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
+/** The API writes "never" as null or as the year 9999. */
+export const isTime = (iso: string | null): iso is string => !!iso && !iso.startsWith("9999");
+
+export const msUntil = (iso: string) => Date.parse(iso) - Date.now();
+
+/** In the browser's time zone. Empty for "never". */
+export const dateTime = (iso: string | null) => (isTime(iso) ? local.format(new Date(iso)) : "");
 
 export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
-// Keep consistent with `state_label` in cluster/admin/src/commands/frontends.rs.
-const STATE_LABELS = new Map([
-  ["live", "up"],
-  ["not heard", "down"],
-  ["not serving, or not heard", "down or not serving"],
-  ["draining, and not heard", "down (draining)"],
-  ["waiting for a network", "waiting for configuration"],
-  ["proven gone", "terminated"],
-]);
-
-/** The label for a frontend's `state`, whose JSON values are stable. */
-export const stateLabel = (state: string) => STATE_LABELS.get(state) ?? state;
+/** Escapes control and bidirectional characters, which could disguise the text around them. */
+export const visible = (text: string) =>
+  text.replace(
+    /(?![\t\n])[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
+    (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

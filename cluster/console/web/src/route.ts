@@ -3,6 +3,8 @@ import { useSyncExternalStore } from "react";
 
 export const href = (page: string, subject?: string) => `#/${page}${subject ? `/${encodeURIComponent(subject)}` : ""}`;
 
+export const leasesHref = (filters: Record<string, string>) => href("leases", `${new URLSearchParams(filters)}`);
+
 function subscribe(changed: () => void) {
   addEventListener("hashchange", changed);
   return () => removeEventListener("hashchange", changed);

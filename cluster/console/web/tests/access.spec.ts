@@ -7,14 +7,11 @@ import { expect } from "@playwright/test";
 import { box, go, stateOf, test } from "./fixtures";
 import { NETWORK } from "./site";
 
-const DRAIN = JSON.stringify({ act: "drain", frontend: "fe-b", on: true });
+const DRAIN = "v1/frontends/fe-b/drain";
 const keyOf = (link: string) => ({ Authorization: `Bearer ${link.split("key=")[1]}` });
 
-async function status(link: string, name: string, headers: OutgoingHttpHeaders, body: string) {
-  const [response] = await once(
-    request(new URL(`api/${name}`, link), { method: "POST", headers }).end(body),
-    "response",
-  );
+async function status(link: string, method: string, path: string, headers: OutgoingHttpHeaders) {
+  const [response] = await once(request(new URL(path, link), { method, headers }).end(), "response");
   return response.resume().statusCode;
 }
 
@@ -34,12 +31,11 @@ test("the console listens only on loopback and requires its own origin and the k
     [{ ...key, Origin: "http://127.0.0.1:1" }, 403],
     [{ ...key, Origin: "null" }, 403],
   ] as const) {
-    expect(await status(link, "overview", headers, `{"point":0}`), JSON.stringify(headers)).toBe(expected);
+    expect(await status(link, "GET", "v1/status", headers), JSON.stringify(headers)).toBe(expected);
   }
-  const idle = Array.from({ length: 300 }, () => connect(Number(port), "127.0.0.1").on("error", () => {}));
+  const idle = Array.from({ length: 530 }, () => connect(Number(port), "127.0.0.1").on("error", () => {}));
   await Promise.all(idle.map((socket) => once(socket, "connect")));
-  await Promise.race(idle.map((socket) => once(socket.resume(), "close")));
-  expect(await status(link, "act", key, "{")).toBe(400);
+  expect(await status(link, "GET", "v1/status", key)).toBe(200);
   for (const socket of idle) socket.destroy();
 });
 
@@ -52,13 +48,13 @@ test("another origin cannot send actions to, read or frame the console", async (
   server.close();
   const before = await site.admin("audit");
   // Assume that the other page knows the key.
-  const given = { origin: new URL(link).origin, headers: keyOf(link), body: DRAIN };
-  const outcomes = await other.evaluate(async ({ origin, headers, body }) => {
+  const given = { origin: new URL(link).origin, headers: keyOf(link), path: DRAIN };
+  const outcomes = await other.evaluate(async ({ origin, headers, path }) => {
     const frame = document.body.appendChild(Object.assign(document.createElement("iframe"), { src: origin }));
     await new Promise((loaded) => frame.addEventListener("load", loaded));
     const tries = await Promise.allSettled([
-      fetch(`${origin}/api/act`, { method: "POST", headers, body }),
-      fetch(`${origin}/api/act`, { method: "POST", mode: "no-cors", credentials: "include", body }),
+      fetch(`${origin}/${path}`, { method: "POST", headers }),
+      fetch(`${origin}/${path}`, { method: "POST", mode: "no-cors", credentials: "include" }),
       fetch(`${origin}/console.js`),
     ]);
     return [localStorage.length, document.cookie, ...tries.map(({ status }) => status)];
@@ -72,8 +68,9 @@ test("the certificate's role determines the available actions", async ({ page, s
   const link = await site.console("viewer", ["-c", "viewer.toml", "--no-browser"]);
   await page.goto(link);
   await expect(page.getByText("viewer (viewer)")).toBeVisible();
+  await expect(box(page, "fe-a")).toBeVisible();
   await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
-  expect(await status(link, "act", keyOf(link), DRAIN)).toBe(409);
+  expect(await status(link, "POST", DRAIN, keyOf(link))).toBe(403);
   await site.kill("viewer");
 
   await page.goto(await site.console("operator", ["-c", "operator.toml", "--no-browser"]));
@@ -99,12 +96,12 @@ test("the link is passed in a private file, and the key expires when the console
   await expect(stateOf(page, "fe-a")).toHaveText("up");
   expect(await site.kill("opening", "SIGINT")).toBe(0);
   expect(existsSync(file)).toBe(false);
-  await expect(page.getByRole("alert")).toContainText("Cannot reach leasehold console");
+  await expect(page.getByRole("alert").first()).toContainText("Cannot reach leasehold console");
   await expect(box(page, "fe-a")).toContainText("unknown");
   const next = await site.console("opening", ["-c", "admin.toml", "--no-browser", "--port", new URL(link).port]);
   await (await page.context().newPage()).goto(next);
   await page.getByRole("button", { name: "Try again" }).click();
-  await expect(page.getByRole("alert")).toContainText("Open the link");
+  await expect(page.getByRole("alert").first()).toContainText("Open the link");
   await page.goto(next);
   await expect(stateOf(page, "fe-a")).toHaveText("up");
   await site.kill("opening");

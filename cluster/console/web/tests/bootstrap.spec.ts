@@ -17,6 +17,10 @@ test("a new site gets its first network from the editor, and a pool under auto h
     for (const name of ["auto-0", "auto-1"]) await expect(box(page, name)).toContainText("NORMAL");
     await site.run(...site.load("2001:db8:1::1"), "--clients", "20");
     await expect(page.getByRole("link", { name: /^addresses/ })).toContainText("20 of 2^64");
+    await page.getByRole("link", { name: /^addresses/ }).click();
+    await go(page, "Leases of this pool");
+    await expect(page.getByRole("row")).toHaveCount(21);
+    await go(page, "Overview");
     await site.kill("fe-a", "SIGTERM");
     await expect(box(page, "fe-a")).toContainText("stopped");
     await page.getByRole("button", { name: "Drain: fe-b" }).click();

@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { expectUsable, runAction, search, test } from "./fixtures";
+import { download, expectUsable, go, runAction, search, test } from "./fixtures";
 import { NETWORK } from "./site";
 import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
@@ -81,6 +81,7 @@ test("text from clients and operators is escaped", async ({ page, site }) => {
   const client = {
     ...subscriber(66),
     interfaceId: markup,
+    name: "=1+1<b>",
     remoteId: "</td><script>1</script>",
     subscriberId: "a\u202eb",
   };
@@ -91,6 +92,15 @@ test("text from clients and operators is escaped", async ({ page, site }) => {
     await expect(page.getByRole("region", { name: "assignments" })).toContainText(text);
   }
   await expect(page.locator("main img, main script")).toHaveCount(0);
+  await bind(site, { ...subscriber(67), interfaceId: '=HYPERLINK("x","y")' });
+  await go(page, "Leases");
+  const csv = await download(page, "Export CSV");
+  expect(csv).toContain(`,"'=HYPERLINK(""x"",""y"")",`);
+  expect(csv).not.toMatch(/,"?[=+@]|\u202e/);
+  await page.getByLabel("MAC address").fill(client.mac);
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("cell", { name: markup })).toHaveCount(2);
+  await expect(page.locator("main img, main script, main b")).toHaveCount(0);
   const edited = site.write("edited.toml", NETWORK.replace("::53", "::57"));
   await site.admin("network", "apply", edited, "--note", `${markup}\u202e`);
   await page.getByRole("link", { name: "Network" }).click();

@@ -1,6 +1,7 @@
 import { expect } from "@playwright/test";
-import { box, expectUsable, go, runAction, screenshot, stateOf, test } from "./fixtures";
+import { box, expectUsable, go, logIn, press, runAction, screenshot, stateOf, test } from "./fixtures";
 import { STORES } from "./site";
+import { bind, subscriber } from "./subscriber";
 
 test("a nearly full pool is flagged and expands to show its ranges", async ({ page, site }) => {
   const reserved = ["f0", "f1", "f2", "f3", "f4", "f5"].flatMap((end) => ["--address", `2001:db8:2::1${end}`]);
@@ -10,11 +11,14 @@ test("a nearly full pool is flagged and expands to show its ranges", async ({ pa
   await expect(bar).toContainText("nearly full96%, 246 of 256");
   await expect(page.getByRole("region", { name: "Needs action" })).toContainText("guest-addresses is over 90% full");
   await bar.click();
+  await press(page, "Show ranges");
   const ranges = page.getByRole("region", { name: "ranges in guest-addresses" });
   const listed = await site.admin("ranges", "--pool", "guest-addresses");
   const first = ranges.getByRole("row").nth(1);
   await expect(first).toContainText(`${listed[0].first} – ${listed[0].last}`);
-  await expect(first).toContainText(`${listed[0].leases} of`);
+  await expect(first).toContainText(
+    `${listed[0].leases} of ${1 + parseInt(listed[0].last.slice(-3), 16) - parseInt(listed[0].first.slice(-3), 16)}`,
+  );
   const share = await page
     .locator("summary .bar")
     .evaluate((bar) => Number(bar.children[0]?.clientWidth) / bar.clientWidth);
@@ -41,8 +45,18 @@ test("the overview shows each frontend's role and charts traffic and latency", a
   await expect.poll(() => chart.locator("canvas").evaluate(hasLine)).toBe(true);
   await expectUsable(page);
   // Let the charts fill up for the screenshot.
-  if (process.env.PICTURES) await page.waitForTimeout(40_000);
-  await screenshot(page, "overview");
+  if (process.env.PICTURES) await page.waitForTimeout(60_000);
+  await screenshot(page, "overview", true);
+});
+
+test("the overview shows hook lag and failed DNS updates", async ({ page, site }) => {
+  site.hookStatus = 503;
+  await bind(site, { ...subscriber(13), name: "unwelcome" });
+  const hook = page.getByRole("row", { name: /^billing/ }).getByRole("cell");
+  await expect(hook).toHaveText(["billing", /^[1-9]/, /^[1-9]/, /\d/, "0", /503/]);
+  site.hookStatus = 204;
+  await page.reload();
+  await expect(page.getByRole("region", { name: "DNS updates" })).toContainText(/unwelcome.example.org.*refused/i);
 });
 
 test("draining and leadership transfer work from the overview, and drains are audited", async ({ page, site }) => {
@@ -85,14 +99,21 @@ test("failover appears without a reload when a frontend and the store leader are
   await expectUsable(page);
 });
 
-test("states are shown as unknown until quorum is restored", async ({ page, site }) => {
+test("states are shown as unknown until quorum is restored, and login still works", async ({ page, site }) => {
+  const token = await site.token("on-call", "viewer");
   const { leader } = await site.admin("status");
   const other = STORES.find((node) => node !== leader) as string;
+  const shared = await page.context().newPage();
+  await shared.goto(site.origin(STORES.find((node) => node !== leader && node !== other) as string));
   await Promise.all([site.kill(leader), site.kill(other)]);
+  await logIn(shared, token);
   await expect(page.getByRole("alert")).toContainText("The store leader is unreachable");
   await expect(box(page, "fe-a")).toContainText("unknown");
   await expect(box(page, other)).toContainText("unreachable");
   await expectUsable(page);
+  await expect(shared.getByRole("alert")).toContainText("The store leader is unreachable");
+  await go(shared, "Leases");
+  await expect(shared.getByRole("table")).toContainText("2001:db8:1::");
   await site.ensureHealthy();
   await expect(page.getByRole("alert")).toBeHidden();
   await expect(stateOf(page, "fe-a")).toHaveText("up");

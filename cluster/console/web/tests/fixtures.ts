@@ -1,9 +1,12 @@
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test as base, expect, type Page } from "@playwright/test";
 import axe from "axe-core";
 import { Site } from "./site";
 
-export const test = base.extend<object, { site: Site; link: string }>({
+export const test = base.extend<{ store: string }, { site: Site; link: string }>({
+  // The store node on whose login page the test starts. By default it starts in `leasehold console`, as admin.
+  store: ["", { option: true }],
   site: [
     // biome-ignore lint/correctness/noEmptyPattern: Playwright infers a fixture's dependencies from the pattern
     async ({}, use) => {
@@ -24,19 +27,40 @@ export const test = base.extend<object, { site: Site; link: string }>({
     ({ site }, use) => site.console("console", ["-c", "admin.toml", "--no-browser"]).then(use),
     { scope: "worker" },
   ],
-  // Every test starts on the overview as admin, and fails on a page error or a Content Security Policy violation.
-  page: async ({ page, link }, use) => {
+  // Every test fails on a page error or a Content Security Policy violation.
+  page: async ({ page, link, site, store }, use) => {
     const errors: string[] = [];
     page.on("pageerror", (error) => errors.push(error.message));
     page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && errors.push(message.text()));
-    await page.goto(link);
-    await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+    await page.goto(store ? site.origin(store) : link);
+    await expect(page.getByRole("heading", { name: store ? "Log in" : "Overview" })).toBeVisible();
     await use(page);
     expect(errors).toEqual([]);
   },
 });
 
 export const go = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
+
+export const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click();
+
+export async function logIn(page: Page, token: string) {
+  await page.getByLabel("API token").fill(token);
+  await press(page, "Log in");
+}
+
+export async function fill(page: Page, fields: Record<string, string>) {
+  for (const [name, text] of Object.entries(fields)) await page.getByRole("textbox", { name, exact: true }).fill(text);
+}
+
+export async function upload(page: Page, button: string, name: string, buffer: Buffer) {
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), press(page, button)]);
+  await chooser.setFiles({ name, mimeType: "text/plain", buffer });
+}
+
+export async function download(page: Page, button: string) {
+  const [file] = await Promise.all([page.waitForEvent("download"), press(page, button)]);
+  return readFileSync(await file.path(), "utf8");
+}
 
 /** A store node, frontend or relationship in the topology diagram. */
 export const box = (page: Page, name: string) =>
@@ -74,7 +98,7 @@ export async function expectUsable(page: Page) {
 }
 
 /** Saves a screenshot for the manual if PICTURES is set to a directory. */
-export async function screenshot(page: Page, name: string) {
+export async function screenshot(page: Page, name: string, fullPage = false) {
   if (process.env.PICTURES)
-    await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage: true });
+    await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage });
 }

@@ -1,15 +1,9 @@
-import { readFileSync } from "node:fs";
 import { expect, type Page } from "@playwright/test";
-import { expectUsable, go, test } from "./fixtures";
+import { download, expectUsable, fill, go, press, screenshot, test, upload } from "./fixtures";
 import { NETWORK } from "./site";
 
 const editor = (page: Page) => page.getByRole("textbox", { name: "Network file" });
-const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click();
-
-async function open(page: Page, buffer: Buffer) {
-  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), press(page, "Open file")]);
-  await chooser.setFiles({ name: "site.toml", mimeType: "text/plain", buffer });
-}
+const open = (page: Page, buffer: Buffer) => upload(page, "Open file", "site.toml", buffer);
 
 async function type(page: Page, text: string) {
   await editor(page).press("Control+a");
@@ -89,9 +83,10 @@ test("an edit does not overwrite a concurrent change", async ({ page, site }) =>
   await expect(page.getByLabel("Change note")).toBeVisible();
   const { version } = await site.admin("network", "apply", site.write("other.toml", NETWORK.replace("::53", "::56")));
   await press(page, "Apply to site-a");
-  await expect(page.getByRole("region", { name: "Changes" }).getByRole("alert")).toContainText("Refused");
+  await expect(page.getByRole("region", { name: "Changes" }).getByRole("alert")).toContainText("has changed");
   await expect(page.getByText(`admin applied version ${version} while you were editing`)).toBeVisible();
   await press(page, "Keep my draft");
+  await expect(page.getByText("while you were editing")).toBeHidden();
   await press(page, "Review");
   await expect(page.getByRole("region", { name: "Changes" })).toContainText(/::55 added.*::56 removed/);
 });
@@ -100,12 +95,44 @@ test("a UTF-16 file with CRLF can be opened, and is saved with its comments", as
   const text = `# Büro\n${NETWORK}`;
   await open(page, Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
   await expect(editor(page)).toContainText("# Büro");
-  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save to file")]);
-  expect(readFileSync(await download.path(), "utf8")).toBe(text);
+  expect(await download(page, "Save to file")).toBe(text);
   page.once("dialog", (dialog) => dialog.dismiss());
   await press(page, "Load active version");
   page.once("dialog", (dialog) => dialog.accept());
   await open(page, Buffer.from(NETWORK.replace("guests", "gäste"), "latin1"));
   await expect(page.getByRole("alert")).toContainText("site.toml: line 11: invalid UTF-8");
   await expect(editor(page)).toContainText("# Büro");
+});
+
+test("the link form produces a reviewed change that keeps comments and included files", async ({ page, site }) => {
+  site.write("annex.toml", '# Leased until June\r\n[[link]]\r\nname = "annex"\r\nprefixes = ["2001:db8:5::/64"]\r\n');
+  const file = site.write("main.toml", `# Site A\ninclude = ["annex.toml"]\n\n${NETWORK}`);
+  const { version } = await site.admin("network", "apply", file);
+  await expect(editor(page)).toContainText("# Site A");
+  await press(page, "Add link");
+  await fill(page, {
+    Name: "guests",
+    "On-link prefixes": "2001:db8:4::/64",
+    "Address pool": "2001:db8:4::/64",
+    "Prefix pool": "2001:db8:400::/40",
+  });
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("dialog").getByRole("alert")).toContainText("exists");
+  await fill(page, { Name: "branch" });
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("region", { name: "Changes" })).toContainText(/branch-prefixes.*No client will lose/s);
+  expect((await site.admin("status")).network_version).toBe(version);
+  await screenshot(page, "network");
+  await press(page, "Apply to site-a");
+  await expect(page.getByText(`Network version ${version + 1} is active`)).toBeVisible();
+
+  await page.getByRole("combobox", { name: "File" }).selectOption("annex.toml");
+  await editor(page).press("End");
+  await page.keyboard.insertText(" 2030");
+  await press(page, "Review");
+  await expect(page.getByText("Only comments or layout change")).toBeVisible();
+  await press(page, "Apply to site-a");
+  await expect
+    .poll(async () => JSON.stringify(await site.admin("network", "show", "--source")))
+    .toMatch(/# Site A.*branch.*until June 2030/);
 });

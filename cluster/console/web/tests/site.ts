@@ -2,6 +2,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { createServer as createHttpServer } from "node:http";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +15,8 @@ export const STORES = ["store-1", "store-2", "store-3"];
 export const FRONTENDS = ["fe-a", "fe-b"];
 
 /** Below the ephemeral range, so that no port is taken while its node is down. */
-const DNS_PORT = 10_000 + (process.pid % 1500) * 11;
+const DNS_PORT = 10_000 + (process.pid % 1100) * 20;
+const HOOK_PORT = DNS_PORT + 1;
 
 export const NETWORK = `[options]
 dns_servers = ["2001:db8::53"]
@@ -69,9 +71,10 @@ name = "example.org"
 servers = ["[::1]:${DNS_PORT}"]
 `;
 
-/** Answers every update with NOERROR. The store keeps the names of clients only where it sends updates. */
+/** Accepts updates, except for the name `unwelcome`. The store keeps names only where it sends updates. */
 function startDns(): Server {
-  const answer = (update: Buffer) => Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, ...Array(9).fill(0)]);
+  const answer = (update: Buffer) =>
+    Buffer.from([0, 12, ...update.subarray(2, 4), 0xa8, update.includes("unwelcome") ? 5 : 0, ...Array(8).fill(0)]);
   const server = createServer((socket) =>
     socket.on("error", () => {}).on("data", (update) => socket.write(answer(update))),
   );
@@ -81,12 +84,20 @@ function startDns(): Server {
 export class Site {
   readonly dir = mkdtempSync(join(tmpdir(), "leasehold-console-"));
   private readonly running = new Map<string, ChildProcess>();
-  private dns?: Server;
+  private servers?: Server[];
+  /** What the webhook's receiver responds with. */
+  hookStatus = 204;
 
-  /** `number` is 0 or 1. Sites with different numbers can run concurrently. */
+  /** `number` is 0 or 1. Sites with different numbers can run concurrently. Only site 0 serves HTTP. */
   constructor(private readonly number = 0) {}
 
-  port = (node: string) => DNS_PORT + 1 + this.number * 5 + [...STORES, ...FRONTENDS].indexOf(node);
+  port = (node: string) => DNS_PORT + 2 + this.number * 8 + [...STORES, ...FRONTENDS].indexOf(node);
+
+  origin = (store: string) => `https://127.0.0.1:${this.port(store) + 5}`;
+
+  async token(name: string, role: string): Promise<string> {
+    return (await this.run("token", "create", "-c", "admin.toml", "--api", "--name", name, "--role", role)).trim();
+  }
 
   async run(...args: string[]): Promise<string> {
     return (await promisify(execFile)(BINARY, args, { cwd: this.dir })).stdout;
@@ -97,7 +108,7 @@ export class Site {
   }
 
   write(name: string, content: string | Buffer): string {
-    writeFileSync(join(this.dir, name), content);
+    writeFileSync(join(this.dir, name), content, { mode: 0o600 });
     return join(this.dir, name);
   }
 
@@ -111,9 +122,12 @@ export class Site {
       this.write(`${file}.toml`, `${text}\n[tls]\nca = "certs/ca.pem"\ncrl = "certs/crl.pem"\n${own}\n`);
     };
     const members = STORES.map((node) => `[[store.node]]\nname = "${node}"\naddress = ${address(node)}\n`).join("");
+    const secret = this.write("hook.secret", `whsec_${"test".repeat(8)}`);
+    const hook = `[[hook]]\nname = "billing"\nurl = "http://[::1]:${HOOK_PORT}/"\nsecret_file = "${secret}"`;
     for (const name of STORES) {
+      const http = this.number ? "" : `[http]\nlisten = "${new URL(this.origin(name)).host}"`;
       const own = `name = "${name}"\ncluster = "site-a"\ndata = "${name}.data"\nlisten = ${address(name)}`;
-      await write(name, "store", name, `[store]\n${own}\n${members}[history]\nkeep = "1d"`);
+      await write(name, "store", name, `[store]\n${own}\n${members}[history]\nkeep = "1d"\n${http}\n${hook}`);
     }
     for (const name of FRONTENDS) {
       const listen = `listen_address = "::1"\nlisten_port = ${this.port(name)}\nlock_file = "${name}.lock"`;
@@ -133,7 +147,10 @@ export class Site {
   /** Starts any stopped nodes, applies NETWORK and waits until the cluster is healthy. */
   async ensureHealthy() {
     this.startNodes();
-    this.dns ??= startDns();
+    this.servers ??= [
+      startDns(),
+      createHttpServer((_, response) => response.writeHead(this.hookStatus).end()).listen(HOOK_PORT, "::1"),
+    ];
     const file = this.write("network.toml", NETWORK);
     await expect(() => this.admin("network", "apply", file)).toPass({ timeout: 60_000 });
     await expect(async () => {
@@ -174,7 +191,7 @@ export class Site {
 
   async tearDown() {
     await Promise.all([...this.running.keys()].map((name) => this.kill(name)));
-    this.dns?.close();
+    for (const server of this.servers ?? []) server.close();
     rmSync(this.dir, { recursive: true });
   }
 }

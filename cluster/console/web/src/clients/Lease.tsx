@@ -1,12 +1,12 @@
-import { ActionButton } from "../components/Action";
+import { call, type Query } from "../api";
+import { ActionButton, Button, useActions } from "../components/Action";
 import { Facts } from "../components/Table";
-import { duration } from "../format";
+import { duration, msUntil } from "../format";
 import { configuredName } from "../pools/usage";
 import { href } from "../route";
+import { usePermissions } from "../session";
 
 export interface ClientPath {
-  lease: string;
-  link: string;
   relay: string | null;
   peer_address: string | null;
   interface_id: string | null;
@@ -14,28 +14,24 @@ export interface ClientPath {
   subscriber_id: string | null;
 }
 
-export interface Lease {
-  path: ClientPath;
-  record: {
-    lease: string;
-    duid: string;
-    state: string;
-    link: string;
-    pool: string;
-    ia: string;
-    iaid: number;
-    cluster_time_ms: number;
-    client_last_contact_ms: number;
-    mac: string | null;
-    valid_for_ms: number | null;
-    frontend: string | null;
-    reconfigure: boolean;
-    fqdn: string | null;
-    fixed: boolean;
-    host: string | null;
-    in_quarantine: boolean;
-    quarantine_for_ms: number | null;
-  };
+export interface Lease extends ClientPath {
+  address: string;
+  duid: string;
+  state: string;
+  link: string;
+  pool: string | null;
+  ia: string;
+  iaid: number;
+  client_last_contact: string | null;
+  mac: string | null;
+  valid_until: string | null;
+  frontend: string | null;
+  reconfigure: boolean;
+  fqdn: string | null;
+  fixed: boolean;
+  host: string | null;
+  in_quarantine: boolean;
+  quarantine_until: string | null;
 }
 
 export const portOf = (holder: ClientPath) => ({
@@ -44,50 +40,73 @@ export const portOf = (holder: ClientPath) => ({
   "Subscriber-Id": holder.subscriber_id,
 });
 
-export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease; onChange: () => void }) {
-  const { lease, state, valid_for_ms: validMs, in_quarantine, quarantine_for_ms: quarantineMs } = record;
-  const [address] = lease.split("/");
-  const actionProps = (act: string) => ({
-    subject: lease,
-    request: { act, address, duid: record.duid },
+/** With the DUID, the request fails if the address has been assigned to another client since the page was loaded. */
+const act = ({ address, duid }: Lease, action: string, query?: Query) =>
+  call<{ warnings?: string[]; host: { name: string } }>("POST", `leases/${encodeURIComponent(address)}/${action}`, {
+    query: { duid, ...query },
+  });
+
+export function LeaseState({ lease: { state, in_quarantine } }: { lease: Lease }) {
+  const tone = state === "active" ? "good" : in_quarantine ? "warn" : "";
+  return <span className={`tag ${tone}`}>{in_quarantine ? "quarantined" : state}</span>;
+}
+
+/** Needs no confirmation, because the client keeps its lease. */
+export function ReserveButton({ lease, onDone }: { lease: Lease; onDone: () => void }) {
+  const { report } = useActions();
+  if (!usePermissions().mayOperate || lease.fixed || lease.state !== "active") return null;
+  const reserve = async () => {
+    const { host, warnings } = await act(lease, "reservation");
+    report(`Reserved ${lease.address} as host ${host.name}.`, warnings);
+    onDone();
+  };
+  return <Button verb="Reserve" subject={lease.address} work={reserve} />;
+}
+
+export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => void }) {
+  const { address, state, valid_until, in_quarantine, quarantine_until, client_last_contact } = lease;
+  const validMs = valid_until === null ? null : msUntil(valid_until);
+  const actionProps = (action: string) => ({
+    subject: address,
+    run: (query: Query) => act(lease, action, query),
     onDone: onChange,
   });
   return (
-    <section className="card" aria-label={`Lease ${lease}`}>
+    <section className="card" aria-label={`Lease ${address}`}>
       <div className="row">
         <h3>
-          <code>{lease}</code>
+          <code>{address}</code>
         </h3>
-        <span className={`tag ${state === "ACTIVE" ? "good" : in_quarantine ? "warn" : ""}`}>
-          {in_quarantine ? "quarantined" : state.toLowerCase()}
-        </span>
+        <LeaseState lease={lease} />
       </div>
       <Facts
         facts={{
           Valid:
-            state === "ACTIVE" &&
+            state === "active" &&
             (validMs === null
               ? "indefinitely"
               : validMs > 0
                 ? `for ${duration(validMs)}`
                 : `until ${duration(validMs)} ago`),
-          Quarantine: in_quarantine && (quarantineMs === null ? "indefinite" : `ends in ${duration(quarantineMs)}`),
-          "Last seen": `${duration(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
-          "Updated by": record.frontend ?? "store",
-          Link: record.link,
-          Pool: record.pool && <a href={href("pools", configuredName(record.pool))}>{record.pool}</a>,
-          "Host reservation": record.host,
-          "DNS name": record.fqdn,
-          IA: `IA_${record.ia.toUpperCase()} ${record.iaid}`,
-          "MAC address": record.mac,
-          "Source address": path.peer_address,
-          Relay: path.relay,
-          ...portOf(path),
+          Quarantine:
+            in_quarantine && (quarantine_until ? `ends in ${duration(msUntil(quarantine_until))}` : "indefinite"),
+          "Last seen": client_last_contact && `${duration(msUntil(client_last_contact))} ago`,
+          "Updated by": lease.frontend ?? "store",
+          Link: lease.link,
+          Pool: lease.pool && <a href={href("pools", configuredName(lease.pool))}>{lease.pool}</a>,
+          "Host reservation": lease.host,
+          "DNS name": lease.fqdn,
+          IA: `IA_${lease.ia.toUpperCase()} ${lease.iaid}`,
+          "MAC address": lease.mac,
+          "Source address": lease.peer_address,
+          Relay: lease.relay,
+          ...portOf(lease),
         }}
       />
-      {!record.fixed && (
+      {!lease.fixed && (
         <div className="row">
-          {state === "ACTIVE" && (
+          <ReserveButton lease={lease} onDone={onChange} />
+          {state === "active" && (
             <ActionButton
               verb="End lease"
               effect="The client will get a different lease when it next renews. The address or prefix is not reassigned until its valid lifetime has ended."
@@ -107,7 +126,7 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
               {...actionProps("quarantine")}
             >
               <label>
-                Duration (such as 7d, or “ever” for no limit) <input name="span" placeholder="Pool default" />
+                Duration (such as 7d, or “ever” for no limit) <input name="for" placeholder="Pool default" />
               </label>
             </ActionButton>
           )}

@@ -1,20 +1,17 @@
 import { type SubmitEvent, useEffect, useRef } from "react";
-import { useCall } from "../api";
+import { useLoad } from "../api";
+import { useCluster } from "../cluster";
 import { Problem } from "../components/Problem";
 import { Table } from "../components/Table";
 import { colons, plural } from "../format";
-import { href } from "../route";
-import { Trace, type TraceTarget } from "./Trace";
+import { HostTable } from "../hosts/Hosts";
+import { href, leasesHref } from "../route";
+import { find, traceTarget } from "./find";
+import { Trace } from "./Trace";
 
-interface SearchResults {
-  clients: { duid: string; by: string; is_whole: boolean; lease: string; state: string; link: string; name?: string }[];
-  hosts: { name: string; reserved: string[]; settings: string[] }[];
-  more: boolean;
-  problem?: string;
-  trace: TraceTarget | null;
-}
+const PLACES_SHOWN = 10;
 
-/** Labels for the values of `by` that are unclear on their own. */
+/** Labels for the values of `matched_by` that are unclear on their own. */
 const MATCH_LABELS = new Map([
   ["duid", "DUID"],
   ["history", "lease history"],
@@ -61,7 +58,7 @@ export function SearchBox({ query }: { query: string }) {
           type="search"
           aria-label="Find a client"
           aria-keyshortcuts="/"
-          placeholder="Find a client: address, DUID, MAC, name, port"
+          placeholder="Find address, MAC, name…"
           spellCheck={false}
           autoCapitalize="none"
         />
@@ -88,12 +85,19 @@ export function Search({ text }: { text: string }) {
 }
 
 function Results({ text }: { text: string }) {
-  const { data, error, refetch } = useCall<SearchResults>("search", { text });
+  const { data, error, refetch } = useLoad((signal) => find(text, signal), text);
+  const { network } = useCluster();
   useEffect(() => {
     addEventListener(REPEAT_SEARCH, refetch);
     return () => removeEventListener(REPEAT_SEARCH, refetch);
   }, [refetch]);
-  const { clients = [], hosts = [], more, trace } = data ?? {};
+  const { clients = [], hosts = [], more } = data ?? {};
+  const trace = data && traceTarget(text);
+  const places = (["link", "pool"] as const).flatMap((kind) =>
+    (network[kind] ?? []).flatMap(({ name }) =>
+      name.toLowerCase().includes(text.toLowerCase()) ? { kind, name } : [],
+    ),
+  );
   const outcome = `${plural(clients.length, "client")} and ${plural(hosts.length, "host reservation")} found for`;
   return (
     <>
@@ -106,34 +110,31 @@ function Results({ text }: { text: string }) {
           clients.length === 0 &&
           " Client names are searchable only on links with DNS updates enabled."}
       </p>
+      <p className="row">
+        {places.slice(0, PLACES_SHOWN).map(({ kind, name }) => (
+          <a key={`${kind} ${name}`} href={leasesHref({ [kind]: name })}>{`Leases of ${kind} ${name}`}</a>
+        ))}
+      </p>
       {clients.length > 0 && (
         <div className="card">
           <Table
             what="clients"
             head={["DUID", "Matched by", "Lease", "State", "Link", "DNS name"]}
-            rows={clients.map(({ duid, by, is_whole, lease, state, link, name }) => [
+            rows={clients.map(({ duid, matched_by: by, partial, address, state, link, fqdn }) => [
               <a key="duid" href={href("client", duid)}>
                 <code>{colons(duid)}</code>
               </a>,
-              `${MATCH_LABELS.get(by) ?? by}${is_whole ? "" : " (partial)"}`,
-              <code key="lease">{lease}</code>,
-              state.toLowerCase(),
+              `${MATCH_LABELS.get(by) ?? by}${partial ? " (partial)" : ""}`,
+              <code key="lease">{address}</code>,
+              state,
               link,
-              name,
+              fqdn,
             ])}
           />
         </div>
       )}
-      {hosts.length > 0 && (
-        <div className="card">
-          <Table
-            what="host reservations"
-            head={["Host reservation", "Addresses and prefixes", "Settings"]}
-            rows={hosts.map(({ name, reserved, settings }) => [name, reserved.join(", "), settings.join(", ")])}
-          />
-        </div>
-      )}
-      {trace && !clients.some((client) => client.is_whole) && (
+      <HostTable hosts={hosts} onChange={refetch} />
+      {trace && clients.every((client) => client.partial) && (
         <>
           <p>
             Clients that have never had a lease do not appear in search results. Start a trace to see incoming messages

@@ -1,5 +1,5 @@
 import { useEffect, useEffectEvent, useState } from "react";
-import { messageOf, post } from "../api";
+import { messageOf, parse, send } from "../api";
 import { Problem } from "../components/Problem";
 
 export interface TraceTarget {
@@ -14,6 +14,9 @@ interface Block {
 }
 
 const BLOCKS_MAX = 200;
+const SPAN_MS = 3_600_000;
+/** Each holds a connection, and a browser opens only six for all tabs. */
+const TRACES_MAX = 3;
 /** Delay between a traced message and the page refresh, so that a chatty client does not overload the store. */
 const REFRESH_DELAY_MS = 4000;
 const TARGET_LABELS = {
@@ -22,13 +25,14 @@ const TARGET_LABELS = {
   peer: "source address",
 };
 
-async function* linesOf(response: Response) {
+/** Yields the data of server-sent events. `EventSource` can neither POST nor send a bearer token. */
+async function* eventsOf(response: Response) {
   const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     const lines = (rest + chunk.value).split("\n");
     rest = lines.pop() ?? "";
-    yield* lines.map((line) => JSON.parse(line));
+    yield* lines.filter((line) => line.startsWith("data:")).map((line) => parse(line.slice("data:".length)));
   }
 }
 
@@ -42,8 +46,11 @@ export function Trace({ target: { by, value }, onMessage }: { target: TraceTarge
     const abort = new AbortController();
     let timer: number | undefined;
     const follow = async () => {
-      for await (const line of linesOf(await post("trace", { by, value }, abort.signal))) {
-        if (line.error) throw new Error(line.error);
+      const { held = [] } = await navigator.locks.query();
+      if (held.length > TRACES_MAX) throw new Error(`${TRACES_MAX} traces are running in other tabs; stop one of them`);
+      const body = { [by]: value, span_ms: SPAN_MS };
+      for await (const line of eventsOf(await send("POST", "trace", { body, signal: abort.signal }))) {
+        if (line.detail) throw new Error(line.detail);
         setBlocks((old) => [{ ...line, number: (old[0]?.number ?? 0) + 1 }, ...old].slice(0, BLOCKS_MAX));
         if (!line.is_message || timer) continue;
         timer = window.setTimeout(() => {
@@ -54,7 +61,7 @@ export function Trace({ target: { by, value }, onMessage }: { target: TraceTarge
       throw new Error("the one-hour limit was reached");
     };
     setError(undefined);
-    follow().catch((failure) => {
+    navigator.locks.request("trace", { mode: "shared" }, follow).catch((failure) => {
       if (abort.signal.aborted) return;
       setError(`trace stopped: ${messageOf(failure)}`);
       setOn(false);

@@ -1,75 +1,102 @@
-// Action buttons. Each opens a confirmation dialog that names the effect and the cluster.
-import { createContext, type ReactNode, type SubmitEvent, useContext, useEffect, useRef, useState } from "react";
-import { call, messageOf } from "../api";
-import { useCluster, usePermissions } from "../cluster";
+// Buttons that change the cluster, their confirmation dialog, and the message that reports the result.
+import { createContext, type ReactNode, type SubmitEvent, use, useEffect, useRef, useState } from "react";
+import { messageOf, problemOf } from "../api";
+import { useCluster } from "../cluster";
 import { capitalize } from "../format";
+import { usePermissions } from "../session";
+import { type Values, valuesOf } from "./Form";
 import { Message, Problem } from "./Problem";
 
-interface Action {
+export interface Action {
   verb: string;
   subject: string;
   effect: string;
-  request: object;
-  /** Further inputs. Their values are added to the request. */
+  /** Further inputs. Their values are passed to `run`. */
   children?: ReactNode;
+  /** Returns null if the page shows the result itself. */
+  run: (values: Values) => Promise<{ warnings?: string[] } | null>;
   onDone?: () => void;
 }
 
-const ConfirmContext = createContext((_: Action) => {});
+const Context = createContext({
+  /** Opens a dialog that names the action's effect and the cluster. */
+  ask: (_: Action) => {},
+  report: (_result: string, _warnings?: string[]) => {},
+  fail: (_: unknown) => {},
+});
 
-export function ActionButton(action: Action) {
-  const requestConfirmation = useContext(ConfirmContext);
-  if (!usePermissions().mayOperate) return null;
+export const useActions = () => use(Context);
+
+/** A button that is busy until `work` completes, and reports its failure. With a subject, it fits in a table row. */
+export function Button({ verb, subject, work }: { verb: string; subject?: string; work: () => unknown }) {
+  const { fail } = useActions();
+  const [isBusy, setBusy] = useState(false);
+  const click = async () => {
+    if (isBusy) return;
+    setBusy(true);
+    await Promise.resolve(work()).catch(fail);
+    setBusy(false);
+  };
   return (
     <button
       type="button"
-      className="small"
-      aria-label={`${action.verb}: ${action.subject}`}
-      onClick={() => requestConfirmation(action)}
+      className={subject && "small"}
+      aria-label={subject && `${verb}: ${subject}`}
+      aria-disabled={isBusy}
+      onClick={click}
     >
-      {action.verb}
+      {verb}
     </button>
   );
 }
 
+export function ActionButton(action: Action) {
+  const { ask } = useActions();
+  return usePermissions().mayOperate && <Button verb={action.verb} subject={action.subject} work={() => ask(action)} />;
+}
+
 /** Keeps the dialog separate from its button, so that cluster updates cannot change the action being confirmed. */
 export function ActionProvider({ children }: { children: ReactNode }) {
-  const [action, setAction] = useState<Action>();
-  const [messages, setMessages] = useState<string[]>([]);
+  const [action, ask] = useState<Action>();
+  const [toast, setToast] = useState<{ tone: string; lines: string[] }>();
+  const report = (result: string, warnings: string[] = []) =>
+    setToast({ tone: warnings.length > 0 ? "warn" : "good", lines: [result, ...warnings] });
+  const fail = (failure: unknown) => setToast({ tone: "bad", lines: [messageOf(failure)] });
   useEffect(() => {
-    const dismiss = () => setMessages([]);
+    const dismiss = () => setToast(undefined);
     addEventListener("hashchange", dismiss);
     return () => removeEventListener("hashchange", dismiss);
   }, []);
   return (
-    <ConfirmContext value={setAction}>
+    <Context value={{ ask, report, fail }}>
       {children}
-      {action && <ConfirmDialog action={action} onDone={setMessages} onClose={() => setAction(undefined)} />}
+      {action && <ConfirmDialog key={action.subject} action={action} onClose={() => ask(undefined)} />}
       <div role="status" className="toast">
-        {messages.length > 0 && (
-          <p className={`note ${messages.length > 1 ? "warn" : "good"}`}>
-            <Message>{messages.map(capitalize).join("\n")}</Message>{" "}
-            <button type="button" className="small" onClick={() => setMessages([])}>
+        {toast && (
+          <p className={`note ${toast.tone}`}>
+            <Message>{toast.lines.map(capitalize).join("\n")}</Message>{" "}
+            <button type="button" className="small" onClick={() => setToast(undefined)}>
               Dismiss
             </button>
           </p>
         )}
       </div>
-    </ConfirmContext>
+    </Context>
   );
 }
 
-function ConfirmDialog({
-  action,
-  onDone,
-  onClose,
-}: {
-  action: Action;
-  onDone: (messages: string[]) => void;
-  onClose: () => void;
-}) {
+export function AllowLeaseLoss() {
+  return (
+    <label className="row">
+      <input type="checkbox" name="allow_lease_loss" value="true" /> Allow clients to lose their leases
+    </label>
+  );
+}
+
+function ConfirmDialog({ action, onClose }: { action: Action; onClose: () => void }) {
+  const { report } = useActions();
   const dialog = useRef<HTMLDialogElement>(null);
-  const [error, setError] = useState<string>();
+  const [failure, setFailure] = useState<unknown>();
   const [isBusy, setBusy] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
   const send = async (event: SubmitEvent<HTMLFormElement>) => {
@@ -77,13 +104,12 @@ function ConfirmDialog({
     if (isBusy) return;
     setBusy(true);
     try {
-      const request = { ...action.request, ...Object.fromEntries(new FormData(event.currentTarget)) };
-      const { warnings } = await call<{ warnings: string[] }>("act", request);
-      onDone([`${action.verb}: ${action.subject}. Done.`, ...warnings]);
+      const result = await action.run(valuesOf(event.currentTarget));
+      if (result) report(`${action.verb}: ${action.subject}. Done.`, result.warnings);
       action.onDone?.();
       dialog.current?.close();
     } catch (failure) {
-      setError(messageOf(failure));
+      setFailure(failure);
     }
     setBusy(false);
   };
@@ -102,7 +128,8 @@ function ConfirmDialog({
           {action.effect} Cluster: <strong>{useCluster().status.cluster}</strong>.
         </p>
         {action.children}
-        <Problem>{error}</Problem>
+        <Problem>{failure ? messageOf(failure) : ""}</Problem>
+        {problemOf(failure)?.code === "lease_loss" && <AllowLeaseLoss />}
         <div className="row end">
           <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
             Cancel

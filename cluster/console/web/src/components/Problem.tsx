@@ -14,3 +14,16 @@ export function Problem({ children }: { children?: string }) {
     </p>
   );
 }
+
+export function Notes({ label, lines, tone }: { label: string; lines: string[]; tone: string }) {
+  if (lines.length === 0) return null;
+  return (
+    <ul aria-label={label} className={`note ${tone}`}>
+      {[...new Set(lines)].map((line) => (
+        <li key={line}>
+          <Message>{capitalize(line)}</Message>
+        </li>
+      ))}
+    </ul>
+  );
+}

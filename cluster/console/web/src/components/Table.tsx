@@ -1,6 +1,8 @@
 import { type ReactNode, useState } from "react";
 import { count } from "../format";
 
+export const ROWS_SHOWN = 25;
+
 /** The first items of a list that may be long, and a button for more. */
 export function useShowMore<T>(items: T[], what: string, step: number): [T[], ReactNode] {
   const [shown, setShown] = useState(step);
@@ -14,7 +16,7 @@ export function useShowMore<T>(items: T[], what: string, step: number): [T[], Re
 
 /** A table that scrolls horizontally on narrow screens. */
 export function Table({ what, head, rows }: { what: string; head: string[]; rows: ReactNode[][] }) {
-  const [shown, more] = useShowMore(rows, what, 25);
+  const [shown, more] = useShowMore(rows, what, ROWS_SHOWN);
   return (
     <>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}

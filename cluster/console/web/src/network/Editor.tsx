@@ -11,9 +11,10 @@ import { useEffect, useEffectEvent, useRef, useState } from "react";
 import { call, messageOf } from "../api";
 import { Message, Problem } from "../components/Problem";
 import { plural } from "../format";
-import type { Draft } from "./draft";
+import type { Draft, SourceFile } from "./draft";
 
 interface Finding {
+  file: string;
   /** 1-based; 0 means the whole file. */
   line: number;
   field: string;
@@ -74,7 +75,14 @@ const extensions = [
   ),
 ];
 
-export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; onChange: (text: string) => void }) {
+interface Props {
+  draft: Draft;
+  file: SourceFile;
+  onChange: (text: string) => void;
+  onChoose: (file: string) => void;
+}
+
+export function Editor({ draft: { files, loaded }, file: { name, text }, onChange, onChoose }: Props) {
   const container = useRef<HTMLDivElement>(null);
   const [view, setView] = useState<EditorView>();
   const [checked, setChecked] = useState<{ problems?: Finding[]; more?: number; error?: string }>({});
@@ -92,17 +100,23 @@ export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; on
   useEffect(() => {
     if (!view || `${view.state.doc}` === latestText()) return;
     const changes = { from: 0, to: view.state.doc.length, insert: latestText() };
-    view.dispatch({ changes, annotations: isolateHistory.of("full") });
+    const lines = latestText().split("\n");
+    const differs = [...view.state.doc.iterLines(), null].findIndex((line, at) => line !== lines[at]);
+    const effects = EditorView.scrollIntoView(lines.slice(0, differs).join("\n").length, { y: "center" });
+    view.dispatch({ changes, effects, annotations: isolateHistory.of("full") });
   }, [view, loaded]);
   useEffect(() => {
     if (!view) return;
     const abort = new AbortController();
     const check = async () => {
-      const outcome: typeof checked = await call<typeof checked>("check", { text }, abort.signal).catch((error) => ({
+      const outcome: typeof checked = await call<typeof checked>("POST", "network/check", {
+        body: { files },
+        signal: abort.signal,
+      }).catch((error) => ({
         error: messageOf(error),
       }));
       if (abort.signal.aborted) return;
-      mark(view, outcome.problems ?? []);
+      mark(view, outcome.problems?.filter(({ file }) => file === name) ?? []);
       setChecked(outcome);
     };
     const timer = setTimeout(check, CHECK_AFTER_MS);
@@ -110,8 +124,9 @@ export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; on
       clearTimeout(timer);
       abort.abort();
     };
-  }, [view, text]);
+  }, [view, files, name]);
   const goTo = (finding: Finding) => {
+    if (finding.file !== name) return onChoose(finding.file);
     const anchor = view ? lineOf(view.state.doc, finding).from : 0;
     view?.dispatch({ selection: { anchor }, effects: EditorView.scrollIntoView(anchor, { y: "center" }) });
     view?.focus();
@@ -128,9 +143,10 @@ export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; on
       </p>
       <ul className="findings" aria-label="Errors and warnings">
         {problems.map((finding) => (
-          <li key={`${finding.line} ${describe(finding)}`}>
+          <li key={`${finding.file} ${finding.line} ${describe(finding)}`}>
             <button type="button" className="small" onClick={() => goTo(finding)}>
               {`${finding.is_warning ? "Warning" : "Error"} ${finding.line ? `on line ${finding.line}` : "in file"}`}
+              {files.length > 1 && ` (${finding.file})`}
             </button>{" "}
             <Message>{describe(finding)}</Message>
           </li>

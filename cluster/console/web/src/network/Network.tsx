@@ -1,45 +1,20 @@
-import { type ChangeEvent, useEffect, useEffectEvent, useRef, useState } from "react";
-import { call, messageOf, useCall } from "../api";
+import { useEffect, useEffectEvent, useState } from "react";
+import { getAll, messageOf, useLoad } from "../api";
 import { useCluster } from "../cluster";
+import { chooseFile, save } from "../components/files";
 import { Message, Problem } from "../components/Problem";
 import { Table } from "../components/Table";
-import { dateTime } from "../format";
-import { isEdited, useDraft } from "./draft";
+import { dateTime, visible } from "../format";
+import { usePermissions } from "../session";
+import { AddLink } from "./AddLink";
+import { decode } from "./decode";
+import { fetchDraft, isEdited, type SourceFile, useDraft } from "./draft";
 import { Editor } from "./Editor";
 import { Review } from "./Review";
 
 interface Version {
   version: number;
-  at: string | null;
-  by: string | null;
-  note: string | null;
-}
-
-const EXAMPLE = `# Example network file. See docs/reference/network-file.md for all keys.
-[[link]]
-name = "lan"
-prefixes = ["2001:db8:1::/64"]
-
-[[pool]]
-name = "addresses"
-link = "lan"
-addresses = "2001:db8:1::/64"
-
-[auto]
-frontends = ["fe-a", "fe-b"]
-`;
-
-async function fetchVersion(version: number) {
-  const stored = await call<{ version: number; text: string }>("network", { version });
-  return { ...stored, text: stored.text || EXAMPLE };
-}
-
-function save(text: string) {
-  const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([text], { type: "application/toml" }));
-  link.download = "network.toml";
-  link.click();
-  URL.revokeObjectURL(link.href);
+  about: { at: string | null; by: string; note: string } | null;
 }
 
 export function Network() {
@@ -47,11 +22,17 @@ export function Network() {
   const [draft, setDraft] = useDraft();
   const [error, setError] = useState<string>();
   const [notice, setNotice] = useState("");
-  const file = useRef<HTMLInputElement>(null);
-  // The arguments only serve to trigger a refetch when they change.
-  const versions = useCall<Version[]>("versions", [status.network_version, !problem]).data ?? [];
+  const { mayApply } = usePermissions();
+  const [chosen, choose] = useState<string>();
+  const [proposed, propose] = useState<SourceFile[]>();
+  // A change to comments alone creates no version, so only a refused request reveals it.
+  const [refusedEtag, setRefusedEtag] = useState<string | null>();
+  const file = draft?.files.find(({ name }) => name === chosen) ?? draft?.files[0];
+  const fetchVersions = (signal: AbortSignal) => getAll<Version>("network/versions", {}, signal);
+  const versions = useLoad(fetchVersions, [status.network_version, !problem]).data?.toReversed() ?? [];
   // `auto` also increments the active version, but its changes do not conflict with an edit.
   const newer = versions.find(({ version }) => draft && version > draft.base);
+  const isOutdated = !!newer || draft?.etag === refusedEtag;
 
   const attempt = (work: () => Promise<void>) => {
     setError(undefined);
@@ -59,56 +40,74 @@ export function Network() {
     work().catch((failure) => setError(messageOf(failure)));
   };
   const mayReplace = () => !isEdited(draft) || confirm("Discard your unapplied changes?");
-  const setText = (text: string) => setDraft((draft) => draft && { ...draft, text, loaded: {} });
-  const onEdit = (text: string) => setDraft((draft) => draft && { ...draft, text });
+  const setText = (text: string, loaded?: object) =>
+    setDraft(
+      (old) =>
+        old && {
+          ...old,
+          loaded: loaded ?? old.loaded,
+          files: old.files.map((other) => (other.name === file?.name ? { ...other, text } : other)),
+        },
+    );
   const load = (keepsEdit: boolean) =>
     attempt(async () => {
-      const { version, text } = await fetchVersion(0);
-      setDraft((old) => (keepsEdit && isEdited(old) ? old : { text, loaded: {}, unedited: text, base: version }));
+      const active = await fetchDraft();
+      setDraft((old) => (keepsEdit && isEdited(old) ? old : active));
+    });
+  const keepDraft = () =>
+    attempt(async () => {
+      const { base, etag, unedited } = await fetchDraft();
+      setDraft((old) => old && { ...old, base, etag, unedited });
     });
   const refresh = useEffectEvent(() => load(true));
-  const isBehind = !draft || (newer !== undefined && !isEdited(draft));
+  const isBehind = !draft || (isOutdated && !isEdited(draft));
   // biome-ignore lint/correctness/useExhaustiveDependencies: retries when the store becomes reachable
   useEffect(() => {
     if (isBehind) refresh();
   }, [isBehind, !problem]);
-  const open = ({ target }: ChangeEvent<HTMLInputElement>) => {
-    const chosen = target.files?.[0];
-    // Otherwise the same file could not be chosen again.
-    target.value = "";
-    if (!chosen || !mayReplace()) return;
+  const open = () =>
     attempt(async () => {
-      const { text } = await call<{ text: string }>("decode", chosen).catch((failure) => {
-        throw new Error(`cannot open ${chosen.name}: ${messageOf(failure)}`);
-      });
-      setText(text.replaceAll("\r\n", "\n"));
+      const opened = await chooseFile();
+      if (opened && mayReplace()) setText(decode(opened.name, opened.bytes), {});
     });
-  };
   const loadVersion = (version: number) =>
     attempt(async () => {
-      setText((await fetchVersion(version)).text);
+      const { files, loaded } = await fetchDraft(version);
+      setDraft((old) => old && { ...old, files, loaded });
       setNotice(`Loaded version ${version} into the editor. Review and apply it to make it active.`);
     });
-  const row = ({ version, at, by, note }: Version) => [
+  const row = ({ version, about }: Version) => [
     <button key="load" type="button" className="small" onClick={() => mayReplace() && loadVersion(version)}>
       {`Load ${version}`}
     </button>,
-    dateTime(at),
-    by,
-    note,
+    about && dateTime(about.at),
+    about?.by,
+    about?.note,
   ];
 
   return (
     <>
       <div className="row spread">
         <h1>Network</h1>
-        {draft && (
+        {draft && file && (
           <div className="row">
-            <input ref={file} type="file" hidden onChange={open} />
-            <button type="button" onClick={() => file.current?.click()}>
+            {mayApply && draft.base > 0 && (
+              <AddLink
+                mayReplace={mayReplace}
+                onAdded={(added) => {
+                  setNotice("");
+                  setDraft(added);
+                  propose(added.files);
+                }}
+              />
+            )}
+            <button type="button" onClick={open}>
               Open file
             </button>
-            <button type="button" onClick={() => save(draft.text)}>
+            <button
+              type="button"
+              onClick={() => save(file.name.replace(/.*\//, ""), new Blob([file.text], { type: "application/toml" }))}
+            >
               Save to file
             </button>
             <button type="button" onClick={() => mayReplace() && load(false)}>
@@ -125,29 +124,42 @@ export function Network() {
           </p>
         )}
       </div>
-      {draft && newer && isEdited(draft) && (
+      {isOutdated && isEdited(draft) && (
         <p className="note warn" role="alert">
-          {`${newer.by ?? "Another user"} applied version ${newer.version} while you were editing. Applying your draft would overwrite those changes. `}
-          <button type="button" className="small" onClick={() => setDraft({ ...draft, base: newer.version })}>
+          {`${newer?.about?.by || "Another user"} applied ${newer ? `version ${newer.version}` : "a change"} while you were editing. Applying your draft would overwrite those changes. `}
+          <button type="button" className="small" onClick={keepDraft}>
             Keep my draft
           </button>
         </p>
       )}
-      {draft && (
+      {draft && file && (
         <div className="editing">
           <section className="card" aria-label="Editor">
             <p className="quiet">
               {draft.base ? `Version ${draft.base}` : "New configuration"}
-              {isEdited(draft) && " (modified)"}. Stored versions omit comments and include default values. To keep your
-              comments and layout, open your own network file.
+              {isEdited(draft) && " (modified)"}.
+              {draft.generated
+                ? " This version has no stored text, so it is shown with default values and without comments."
+                : " Every viewer can read this text, including its comments."}
             </p>
-            <Editor draft={draft} onChange={onEdit} />
+            {draft.files.length > 1 && (
+              <select aria-label="File" value={file.name} onChange={(event) => choose(event.target.value)}>
+                {draft.files.map(({ name }) => (
+                  <option key={name} value={name}>
+                    {visible(name)}
+                  </option>
+                ))}
+              </select>
+            )}
+            <Editor key={file.name} draft={draft} file={file} onChange={setText} onChoose={choose} />
           </section>
           <div>
             <Review
               draft={draft}
-              onApplied={(text, version, notice) => {
-                setDraft((draft) => draft && { ...draft, unedited: text, base: version });
+              isProposed={draft.files === proposed}
+              onOutdated={() => setRefusedEtag(draft.etag)}
+              onApplied={(applied, notice) => {
+                setDraft((draft) => draft && { ...draft, ...applied, generated: false });
                 setNotice(notice);
               }}
             />

@@ -1,11 +1,11 @@
 // Previews the effects of an edit. Only reviewed text can be applied.
-import { type SubmitEvent, useRef, useState } from "react";
-import { call, messageOf } from "../api";
-import { useCluster, usePermissions } from "../cluster";
-import { Message, Problem } from "../components/Problem";
+import { type SubmitEvent, useEffect, useEffectEvent, useRef, useState } from "react";
+import { call, ifUnchanged, messageOf, problemOf } from "../api";
+import { useCluster } from "../cluster";
+import { Notes, Problem } from "../components/Problem";
 import { useShowMore } from "../components/Table";
-import { capitalize } from "../format";
-import type { Draft } from "./draft";
+import { usePermissions } from "../session";
+import { type Draft, fetchDraft, isSame } from "./draft";
 
 interface Plan {
   /** Null if there is no active configuration, or if the comparison failed (a warning explains why). */
@@ -13,46 +13,75 @@ interface Plan {
   /** Null for non-admins, who cannot request a dry run. */
   effects: string[] | null;
   warnings: string[];
-  is_felt: boolean;
+  disruptive?: boolean;
+  changed?: boolean;
 }
 
 interface Props {
   draft: Draft;
-  onApplied: (text: string, version: number, notice: string) => void;
+  /** The draft comes from a form, so its review starts by itself. */
+  isProposed: boolean;
+  onOutdated: () => void;
+  onApplied: (applied: Pick<Draft, "unedited" | "base" | "etag">, notice: string) => void;
 }
 
-export function Review({ draft: { text, base }, onApplied }: Props) {
+async function compare(body: object): Promise<Plan> {
+  const { valid, differences } = await call<Plan & { valid: boolean }>("POST", "network/check", {
+    body,
+    query: { diff: true },
+  });
+  if (!valid) throw new Error("correct the errors that are listed below the editor");
+  return { differences, effects: null, warnings: [] };
+}
+
+export function Review({ draft: { files, base, etag }, isProposed, onOutdated, onApplied }: Props) {
   const { mayApply } = usePermissions();
   const { cluster } = useCluster().status;
   const button = useRef<HTMLButtonElement>(null);
-  const [last, setLast] = useState<{ text: string; base: number; plan?: Plan; error?: string }>();
+  const [last, setLast] = useState<Pick<Draft, "files" | "etag"> & { plan?: Plan; error?: string }>();
   const [isBusy, setBusy] = useState(false);
-  const { plan, error } = last?.text === text && last.base === base ? last : { plan: undefined, error: undefined };
+  const { plan, error } =
+    last && isSame(last.files, files) && last.etag === etag ? last : { plan: undefined, error: undefined };
   const run = async (work: () => Promise<Plan | undefined>) => {
     if (isBusy) return;
     setBusy(true);
     setLast(undefined);
     try {
-      setLast({ text, base, plan: await work() });
+      setLast({ files, etag, plan: await work() });
     } catch (failure) {
-      setLast({ text, base, error: messageOf(failure) });
+      if (problemOf(failure)?.status === 412) onOutdated();
+      setLast({ files, etag, error: messageOf(failure) });
     }
     setBusy(false);
   };
-  const review = () => run(() => call<Plan>("review", { text, base, note: "" }));
+  const request = { body: { files }, headers: ifUnchanged(etag) };
+  const review = () =>
+    run(() =>
+      mayApply ? call<Plan>("PUT", "network", { ...request, query: { dry_run: true } }) : compare(request.body),
+    );
+  const reviewProposal = useEffectEvent(review);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: one proposal can directly follow another
+  useEffect(() => {
+    if (isProposed) reviewProposal();
+  }, [isProposed, files]);
   const apply = (event: SubmitEvent<HTMLFormElement>) => {
     event.preventDefault();
-    const note = new FormData(event.currentTarget).get("note");
+    const query = { note: `${new FormData(event.currentTarget).get("note")}`, allow_lease_loss: plan?.disruptive };
     // The form is about to be removed, so move the focus out of it.
     button.current?.focus();
     run(async () => {
-      const { version, said: notice } = await call<{ version: number; said: string }>("apply", {
-        text,
-        base,
-        note,
-        agreed: plan?.is_felt,
+      const { version, warnings } = await call<Plan & { version: number }>("PUT", "network", {
+        ...request,
+        query,
+      }).catch((failure) => {
+        if (problemOf(failure)?.code !== "lease_loss") throw failure;
+        throw new Error("nothing was changed: this edit would now affect clients; review it again");
       });
-      onApplied(text, version, notice);
+      // The stored text's ETag also covers comments, but only applies if nobody has changed the text since.
+      const stored = await fetchDraft().catch(() => undefined);
+      const etag = stored && isSame(stored.files, files) ? stored.etag : `"${version}"`;
+      const notice = [`Network version ${version} is active.`, ...warnings].join("\n");
+      onApplied({ unedited: files, base: version, etag }, notice);
       return undefined;
     });
   };
@@ -73,12 +102,12 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
           <p className="quiet">Select Review to preview your changes before applying them.</p>
         )}
       </div>
-      {plan && mayApply && plan.differences?.length !== 0 && (
+      {plan?.changed && (
         <form onSubmit={apply} className="apply">
           <label>
             Change note <input name="note" maxLength={250} />
           </label>
-          {plan.is_felt && (
+          {plan.disruptive && (
             <label>
               <input type="checkbox" required /> I understand that this change affects clients
             </label>
@@ -90,28 +119,26 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
   );
 }
 
-function Outcome({ plan: { differences, effects, warnings, is_felt }, isFirst }: { plan: Plan; isFirst: boolean }) {
-  const list = (label: string, lines: string[], tone: string) =>
-    lines.length > 0 && (
-      <ul aria-label={label} className={`note ${tone}`}>
-        {[...new Set(lines)].map((line) => (
-          <li key={line}>
-            <Message>{capitalize(line)}</Message>
-          </li>
-        ))}
-      </ul>
-    );
+function Outcome({
+  plan: { differences, effects, warnings, disruptive, changed },
+  isFirst,
+}: {
+  plan: Plan;
+  isFirst: boolean;
+}) {
   const [shown, more] = useShowMore(differences ?? [], "differences", 50);
   return (
     <>
       {isFirst && !differences && <p>This will be the first network configuration.</p>}
-      {differences?.length === 0 && <p>No changes from the active configuration.</p>}
+      {differences?.length === 0 && (
+        <p>{changed ? "Only comments or layout change." : "No changes from the active configuration."}</p>
+      )}
       {shown.length > 0 && <pre className="differences">{shown.join("\n")}</pre>}
       {more}
-      {list("Impact on clients", effects ?? [], "bad")}
-      {list("Warnings", warnings, "warn")}
+      <Notes label="Impact on clients" lines={effects ?? []} tone="bad" />
+      <Notes label="Warnings" lines={warnings} tone="warn" />
       {effects === null && <p className="quiet">Only an admin can preview the impact on leases and apply changes.</p>}
-      {effects && !is_felt && shown.length > 0 && <p>No client will lose its lease or move to another server.</p>}
+      {effects && !disruptive && shown.length > 0 && <p>No client will lose its lease or move to another server.</p>}
     </>
   );
 }

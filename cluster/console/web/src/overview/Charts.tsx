@@ -18,11 +18,14 @@ export function Charts() {
   const times = points.map((point) => point.unix_ms / 1000);
   const replyRates = frontends.map(({ info: { name } }): [string, Values] => [
     name,
-    points.map((point) => (Object.hasOwn(point.answers, name) ? (point.answers[name] ?? null) : null)),
+    points.map(({ rates }) => rates.get(name)?.answers ?? null),
   ]);
   const latencies = ["p50", "p99"].map((name, at): [string, Values] => [
     name,
-    points.map(({ waits_us }) => (waits_us[at] ? Math.min(waits_us[at], LATENCY_MAX_US) : null)),
+    points.map(({ rates }) => {
+      const slowest = Math.max(0, ...[...rates.values()].map((rates) => rates?.waits_us[at] ?? 0));
+      return Math.min(slowest, LATENCY_MAX_US) || null;
+    }),
   ]);
   return (
     <section className="card" aria-labelledby="curves">

@@ -4,9 +4,9 @@ import { capitalize } from "../format";
 import { href } from "../route";
 
 export function Health() {
-  const { health, problem } = useCluster();
+  const { status, problem } = useCluster();
   // Without the leader most findings are out of date, but an expired certificate may be the cause.
-  const findings = health.filter(({ check }) => !problem || check === "certificates");
+  const findings = status.findings.filter(({ check }) => !problem || check === "certificates");
   return (
     <>
       <Findings title="Needs action" tone="warn" findings={findings.filter(({ severity }) => severity === "action")} />

@@ -1,4 +1,4 @@
-import { useCluster } from "../cluster";
+import { activeIn, useCluster } from "../cluster";
 import { Facts } from "../components/Table";
 import { EventList } from "../Events";
 import { count } from "../format";
@@ -7,14 +7,15 @@ import { fullestFirst, mergePools } from "../pools/usage";
 import { href } from "../route";
 import { Charts } from "./Charts";
 import { Health } from "./Health";
+import { DnsUpdates, Hooks } from "./Integrations";
 import { Topology } from "./Topology";
 
 const POOLS_SHOWN = 6;
 const EVENTS_SHOWN = 8;
 
 export function Overview() {
-  const { status, problem, frontends, nodes, pools, events } = useCluster();
-  const rates = frontends.flatMap(({ answers }) => answers ?? []);
+  const { status, network, problem, frontends, nodes, pools, events } = useCluster();
+  const rates = frontends.flatMap(({ rates }) => rates?.answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
   const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
   return (
@@ -24,7 +25,7 @@ export function Overview() {
       <div className="figures">
         <Facts
           facts={{
-            "Active leases": count((status.leases.ACTIVE ?? 0) + status.fixed_leases),
+            "Active leases": count(activeIn(status.leases) + status.fixed_leases),
             "Replies/s": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
             "Frontends up": of(frontendsUp, frontends),
             "Store nodes up": of(nodesUp, nodes),
@@ -39,7 +40,7 @@ export function Overview() {
           {fullestFirst(mergePools(pools))
             .slice(0, POOLS_SHOWN)
             .map((pool) => (
-              <a key={pool.id} className="pool" href={href("pools", pool.pool)}>
+              <a key={`${pool.name} ${pool.retired}`} className="pool" href={href("pools", pool.name)}>
                 <PoolRow pool={pool} />
               </a>
             ))}
@@ -50,6 +51,10 @@ export function Overview() {
           <EventList events={events.slice(0, EVENTS_SHOWN)} />
           <a href={href("events")}>More events</a>
         </section>
+      </div>
+      <div className="halves">
+        {status.hooks.length > 0 && <Hooks />}
+        {!!network.zone?.length && <DnsUpdates />}
       </div>
     </>
   );

@@ -1,13 +1,15 @@
 // Three-column cluster diagram. Everything that the lines show also appears as text in the boxes.
 import type { ReactNode } from "react";
+import { call } from "../api";
 import { type Frontend, type StoreNode, useCluster } from "../cluster";
 import { ActionButton } from "../components/Action";
 import { useShowMore } from "../components/Table";
-import { count, duration, latency, plural, stateLabel } from "../format";
+import { count, duration, latency, plural } from "../format";
 import { dutiesOf, servedAloneBy } from "./duties";
 import { type Line, Lines } from "./Lines";
 
 const LINKS_SHOWN = 5;
+const TRANSFER_ATTEMPTS = 30;
 
 export function Topology() {
   const cluster = useCluster();
@@ -103,6 +105,19 @@ function Box({ kind, name, state, tone, action, children }: BoxProps) {
   );
 }
 
+/** Each request is one step of the transfer. */
+async function makeLeader(name: string) {
+  for (let attempt = 1; ; attempt++) {
+    const step = await call<{ waits_for: string; warnings: string[] }>(
+      "POST",
+      `nodes/${encodeURIComponent(name)}/lead`,
+    );
+    if (!step.waits_for) return step;
+    if (attempt === TRANSFER_ATTEMPTS) throw new Error(`the transfer has not completed: ${step.waits_for}`);
+    await new Promise((elapsed) => setTimeout(elapsed, 500));
+  }
+}
+
 function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode }) {
   const { problem, status } = useCluster();
   const isKnown = !problem || !reachable;
@@ -111,7 +126,7 @@ function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode
       verb="Make leader"
       subject={name}
       effect="Transfers leadership to this node. Clients are not affected."
-      request={{ act: "lead", node: name }}
+      run={() => makeLeader(name)}
     />
   );
   const state = !reachable ? "unreachable" : isKnown ? role : name === status.node ? "last to respond" : "unknown";
@@ -123,7 +138,7 @@ function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode
   );
 }
 
-function FrontendBox({ frontend: { info, state, is_heard, answers, wait_us, reserve } }: { frontend: Frontend }) {
+function FrontendBox({ frontend: { info, state, is_heard, rates } }: { frontend: Frontend }) {
   const cluster = useCluster();
   if (cluster.problem) {
     return (
@@ -140,25 +155,24 @@ function FrontendBox({ frontend: { info, state, is_heard, answers, wait_us, rese
   const effect = info.draining
     ? "The frontend will be granted ranges and resume serving clients."
     : `The frontend will return its ranges, and its partners will serve its clients until you undrain it.${risk}`;
-  const request = { act: "drain", frontend: info.name, on: !info.draining };
-  const action = (
-    <ActionButton verb={info.draining ? "Undrain" : "Drain"} subject={info.name} {...{ effect, request }} />
-  );
-  const tone = state === "live" ? "good" : is_heard || state === "stopped" ? "warn" : "bad";
+  const run = () => call("POST", `frontends/${encodeURIComponent(info.name)}/${info.draining ? "undrain" : "drain"}`);
+  const { activity } = info;
+  const action = <ActionButton verb={info.draining ? "Undrain" : "Drain"} subject={info.name} {...{ effect, run }} />;
+  const tone = state === "up" ? "good" : is_heard || state === "stopped" ? "warn" : "bad";
   return (
-    <Box kind="frontend" name={info.name} state={stateLabel(state)} tone={tone} action={action}>
-      {answers !== null && (
+    <Box kind="frontend" name={info.name} state={state} tone={tone} action={action}>
+      {rates && (
         <p>
-          {count(answers)} replies/s{wait_us !== null && `, p99 ${latency(wait_us)}`}
+          {count(rates.answers)} replies/s{rates.waits_us[1] > 0 && `, p99 ${latency(rates.waits_us[1])}`}
         </p>
       )}
-      {reserve && (
+      {info.live && activity?.reserve_pool && (
         <p className="quiet">
-          Reserve: {count(reserve.leases)} in {reserve.pool}
-          {reserve.lasts_ms !== null && `, enough for ${duration(reserve.lasts_ms)}`}
+          Reserve: {count(activity.reserve)} in {activity.reserve_pool}
+          {activity.reserve_lasts_ms !== null && `, enough for ${duration(activity.reserve_lasts_ms)}`}
         </p>
       )}
-      {state === "not heard" && <p className="quiet">No heartbeat. It may still be serving clients.</p>}
+      {state === "down" && <p className="quiet">No heartbeat. It may still be serving clients.</p>}
       {info.links_down.slice(0, LINKS_SHOWN).map((entry) => (
         <p key={entry}>{entry}</p>
       ))}

@@ -1,6 +1,5 @@
 // Which frontend serves each relationship's clients, according to the store leader.
 import type { Cluster, Frontend, Relationship } from "../cluster";
-import { stateLabel } from "../format";
 
 export interface Duty {
   frontend: string;
@@ -22,7 +21,8 @@ export function servedAloneBy(name: string, { frontends, status }: Cluster): str
 }
 
 /** `links` are those of the relationship's pools. */
-export function dutiesOf(pair: Relationship, links: string[], { frontends, divisions, problem }: Cluster): Duty[] {
+export function dutiesOf(pair: Relationship, links: string[], { frontends, network, problem }: Cluster): Duty[] {
+  const { answering, buckets } = network.relationship?.find(({ name }) => name === pair.name) ?? network.auto ?? {};
   const names = pair.secondary ? [pair.primary, pair.secondary] : [pair.primary];
   const partners = names.map((name) => frontends.find(({ info }) => info.name === name));
   // Each entry of `links_down` is a link's name, a colon and the reason.
@@ -34,7 +34,7 @@ export function dutiesOf(pair: Relationship, links: string[], { frontends, divis
     const [own, other, ownDown = [], otherDown = []] = [partners[at], partners[1 - at], down[at], down[1 - at]];
     if (problem) return duty("stands-by", "status unknown");
     if (own?.info.draining) return duty("stands-by", "drained");
-    if (!serves(own)) return duty("broken", stateLabel(own?.state ?? "never seen"));
+    if (!serves(own)) return duty("broken", own?.state ?? "never seen");
     if (links.length > 0 && ownDown.length === links.length) return duty("broken", "all links down");
     const exceptions = ownDown.length > 0 ? `, except on ${ownDown.join(", ")}` : "";
     const takenOver = otherDown.filter((link) => !ownDown.includes(link));
@@ -42,9 +42,8 @@ export function dutiesOf(pair: Relationship, links: string[], { frontends, divis
     if (!serves(other) || (links.length > 0 && takenOver.length === links.length)) {
       return duty("answers", `serving all clients${exceptions}`);
     }
-    if (divisions[pair.name] === "any") return duty("answers", `serving any client that reaches it${exceptions}`);
-    if (divisions[pair.name] === "load-balancing")
-      return duty("answers", `serving half of the clients${exceptions}${alone}`);
+    if (answering === "any") return duty("answers", `serving any client that reaches it${exceptions}`);
+    if (buckets === "load-balancing") return duty("answers", `serving half of the clients${exceptions}${alone}`);
     if (at === 0) return duty("answers", `serving all clients${exceptions}`);
     return alone ? duty("answers", `serving clients on ${takenOver.join(", ")}`) : duty("stands-by", "on standby");
   });

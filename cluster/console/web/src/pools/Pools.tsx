@@ -1,7 +1,8 @@
 import { useState } from "react";
-import { useCluster } from "../cluster";
+import { activeIn, useCluster } from "../cluster";
 import { Facts, useShowMore } from "../components/Table";
-import { count, duration } from "../format";
+import { count, duration, isTime, msUntil } from "../format";
+import { leasesHref } from "../route";
 import { Ranges } from "./Ranges";
 import { fullestFirst, inUse, type MergedPool, mergePools, NEARLY_FULL, usage } from "./usage";
 
@@ -10,7 +11,7 @@ export function Pools({ opened }: { opened: string }) {
   const [filter, setFilter] = useState(opened);
   const [sortByUsage, setSortByUsage] = useState(false);
   const wanted = filter.trim().toLowerCase();
-  const matching = pools.filter((pool) => `${pool.pool} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
+  const matching = pools.filter((pool) => `${pool.name} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
   const [shown, more] = useShowMore(sortByUsage ? fullestFirst(matching) : matching, "pools", 50);
   return (
     <>
@@ -37,7 +38,7 @@ export function Pools({ opened }: { opened: string }) {
       </div>
       {shown.length === 0 && <p className="quiet">No pools found.</p>}
       {shown.map((pool) => (
-        <PoolCard key={pool.id} pool={pool} defaultOpen={pool.pool === opened} />
+        <PoolCard key={`${pool.name} ${pool.retired}`} pool={pool} defaultOpen={pool.name === opened} />
       ))}
       {more}
     </>
@@ -45,7 +46,7 @@ export function Pools({ opened }: { opened: string }) {
 }
 
 export function PoolRow({ pool }: { pool: MergedPool }) {
-  const [share, used, active] = [usage(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
+  const [share, used, active] = [usage(pool), inUse(pool), activeIn(pool.leases)];
   const width = (leases: number) => ({
     width: `${(100 * leases) / (Number(pool.slots) || used || 1)}%`,
     minWidth: leases && 2,
@@ -64,7 +65,7 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
     <>
       <span className="row spread">
         <span>
-          <strong>{pool.pool}</strong> {isNearlyFull && <span className="tag bad">{share < 1 && "nearly "}full</span>}
+          <strong>{pool.name}</strong> {isNearlyFull && <span className="tag bad">{share < 1 && "nearly "}full</span>}
           {Object.entries(tags).map(
             ([name, applies]) =>
               applies && (
@@ -91,10 +92,12 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
 
 function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolean }) {
   const [isOpen, setOpen] = useState(defaultOpen);
-  const opens = pool.closed_for_ms?.[1];
-  const until = typeof opens === "number" ? `reopens in ${duration(opens)}` : "operator action required";
+  const [showsRanges, setShowsRanges] = useState(false);
+  const until = isTime(pool.closed_last)
+    ? `reopens in ${duration(msUntil(pool.closed_last))}`
+    : "operator action required";
   const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
-  const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
+  const leases = pool.leases.map((leases) => `${count(leases.count)} ${leases.state}`);
   return (
     <details className="card" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
@@ -117,7 +120,14 @@ function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolea
               Closed: pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
             }}
           />
-          <Ranges pool={pool.pool} />
+          <div className="row">
+            <a href={leasesHref({ pool: pool.name })}>Leases of this pool</a>
+            {pool.link && <a href={leasesHref({ link: pool.link })}>Leases of its link</a>}
+            <button type="button" className="small" onClick={() => setShowsRanges(!showsRanges)}>
+              {showsRanges ? "Hide ranges" : "Show ranges"}
+            </button>
+          </div>
+          {showsRanges && <Ranges pool={pool.name} />}
         </>
       )}
     </details>

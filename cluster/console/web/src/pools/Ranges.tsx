@@ -1,25 +1,42 @@
-import { useCall } from "../api";
+import { getAll, useLoad } from "../api";
 import { Problem } from "../components/Problem";
 import { Table } from "../components/Table";
 import { count } from "../format";
 
 interface Range {
-  slice: number;
   first: string;
   last: string;
   length_bits: number;
   state: string;
   frontend: string | null;
   leases: number;
-  slots: string;
 }
 
 /** Each request makes the store count the leases in every range, so ranges are polled less often than pools. */
 const POLL_INTERVAL_MS = 5000;
 
+function bitsOf(address: string): bigint {
+  const hex = (groups: string) =>
+    groups
+      .split(":")
+      .map((group) => group.padStart(4, "0"))
+      .join("");
+  const [head = "", tail = ""] = address.split("::");
+  return BigInt(`0x${hex(head).padEnd(32, "0")}`) + BigInt(`0x${hex(tail)}`);
+}
+
+const withSlots = (range: Range) => ({
+  ...range,
+  slots: Number((bitsOf(range.last) - bitsOf(range.first)) >> BigInt(128 - range.length_bits)) + 1,
+});
+
 export function Ranges({ pool }: { pool: string }) {
-  const { data: ranges, error } = useCall<Range[]>("ranges", { pool }, POLL_INTERVAL_MS);
-  const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
+  const { data: ranges, error } = useLoad(
+    (signal) => getAll<Range>("ranges", { pool }, signal),
+    pool,
+    POLL_INTERVAL_MS,
+  );
+  const row = ({ first, last, length_bits, state, frontend, leases, slots }: ReturnType<typeof withSlots>) => [
     <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
     <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
       {state === "free" ? "not granted" : state}
@@ -27,7 +44,7 @@ export function Ranges({ pool }: { pool: string }) {
     frontend,
     `${count(leases)} of ${count(slots)}`,
     <span key="bar" className="bar">
-      <i className="active" style={{ width: `${(100 * leases) / Number(slots)}%` }} />
+      <i className="active" style={{ width: `${(100 * leases) / slots}%` }} />
     </span>,
   ];
   const head = ["Range", "State", "Frontend", "Lease records", "Usage"];
@@ -35,7 +52,7 @@ export function Ranges({ pool }: { pool: string }) {
     <>
       <Problem>{error}</Problem>
       {ranges?.length === 0 && <p className="quiet">No ranges have been granted yet.</p>}
-      {ranges?.[0] && <Table what={`ranges in ${pool}`} head={head} rows={ranges.map(row)} />}
+      {ranges?.[0] && <Table what={`ranges in ${pool}`} head={head} rows={ranges.map(withSlots).map(row)} />}
     </>
   );
 }

@@ -6,10 +6,7 @@ export const NEARLY_FULL = 0.95;
 
 /** The number of addresses or prefixes unavailable to new clients. */
 export function inUse({ leases, set_aside }: Pool): number {
-  return Object.entries(leases).reduce(
-    (sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count),
-    set_aside,
-  );
+  return leases.reduce((sum, { state, count }) => sum + (state.startsWith("free") ? 0 : count), set_aside);
 }
 
 export const usage = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
@@ -28,19 +25,19 @@ export const configuredName = (name: string) => name.split("#")[0] as string;
 export function mergePools(pools: Pool[]): MergedPool[] {
   const groups = new Map<string, Pool[]>();
   for (const pool of pools) {
-    const key = `${configuredName(pool.pool)} ${pool.retired}`;
+    const key = `${configuredName(pool.name)} ${pool.retired}`;
     groups.set(key, [...(groups.get(key) ?? []), pool]);
   }
   return [...groups.values()].map((parts) => {
     const first = parts[0] as Pool;
     const sum = (key: "slots" | "granted" | "closed" | "free") =>
       `${parts.reduce((sum, part) => sum + BigInt(part[key]), 0n)}`;
-    const lastOpen = parts.flatMap(({ closed_for_ms }) => (closed_for_ms ? [closed_for_ms[1]] : []));
+    const leases = sums(parts.flatMap(({ leases }) => leases.map(({ state, count }) => [state, count] as const)));
     const free = sums(parts.flatMap(({ shares }) => shares.map(({ frontend, free }) => [frontend, free] as const)));
     return {
       ...first,
       parts,
-      pool: configuredName(first.pool),
+      name: configuredName(first.name),
       relationship: parts.map((part) => part.relationship).join(", "),
       shrinking: parts.some((part) => part.shrinking),
       waits_after_restore: parts.some((part) => part.waits_after_restore),
@@ -48,9 +45,13 @@ export function mergePools(pools: Pool[]): MergedPool[] {
       granted: sum("granted"),
       closed: sum("closed"),
       free: sum("free"),
-      closed_for_ms: [null, lastOpen.includes(null) ? null : Math.max(0, ...lastOpen.map(Number))],
+      closed_last:
+        parts
+          .flatMap((part) => part.closed_last ?? [])
+          .sort()
+          .at(-1) ?? null,
       set_aside: parts.reduce((sum, part) => sum + part.set_aside, 0),
-      leases: Object.fromEntries(sums(parts.flatMap(({ leases }) => Object.entries(leases)))),
+      leases: [...leases].map(([state, count]) => ({ state, count })),
       shares: [...free].map(([frontend, free]) => ({ frontend, free })),
     };
   });
