@@ -178,7 +178,7 @@ fn a_backup_verifies(site: &Site, api: &Client) {
     assert!(check.status.success(), "{check:?}");
 }
 
-/// A query and a body that get a request past the gateway's own checks, so that the store judges its role.
+/// A query and a body that get a request past the gateway's own checks, so that the store checks its role.
 fn example(line: &str) -> (&'static str, String) {
     let (query, body) = match line {
         "GET /v1/search" => ("?q=printer", json!({})),
