@@ -8,7 +8,8 @@ use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
 use crate::machine::rules::held::held_at;
 use crate::machine::tables::HookTable;
 use leasehold_proto::lease::Lease;
-use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::network::auto::configured_name;
+use leasehold_proto::types::{FrontendId, PoolId, Prefix};
 use leasehold_proto::v1::{self, ChangeKind, HookEventType};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -39,7 +40,15 @@ impl Machine {
         for (place, (kind, lease, frontend)) in (0..).zip(self.lease_events(held, changes)) {
             let link = self.cluster.network.as_ref().and_then(|network| network.link(lease.binding.link));
             let link = link.map_or("", |link| &link.name);
-            let pool = self.pools.get(&lease.pool).map_or("", |state| &state.pool.name);
+            // Reserving a lease takes it out of its pool, but a hook for that pool must still see it end.
+            let covering =
+                || self.cluster.network.as_ref()?.pools_at(lease.prefix).next().map(|pool| &*pool.name);
+            let pool = self
+                .pools
+                .get(&lease.pool)
+                .map(|state| &*state.pool.name)
+                .or_else(covering)
+                .map_or("", configured_name);
             let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|n| n == name);
             let wanted_by = self.hooks.iter().filter(|(_, hook)| {
                 let v1::HookSettings { events, links, pools, .. } = &hook.settings;
@@ -73,11 +82,22 @@ impl Machine {
             .iter()
             .filter_map(|HeldChange { old, new }| Some((old.as_ref().or(new.as_ref())?.prefix, old.as_ref())))
             .collect();
+        let early_ends =
+            changes.iter().filter_map(|Change { kind, record, frontend }| match (kind, record) {
+                (
+                    ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended,
+                    ChangedRecord::Lease(lease, _),
+                ) => Some((kind, lease, frontend)),
+                _ => None,
+            });
+        let fixed = early_ends.clone().filter(|(_, lease, _)| lease.pool == PoolId(0));
+        let fixed: BTreeMap<_, _> = fixed.map(|(_, lease, _)| (lease.prefix, &lease.binding)).collect();
         let mut events = Vec::new();
-        for Change { kind, record, frontend } in changes {
-            let is_early_end =
-                matches!(kind, ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended);
-            let (true, ChangedRecord::Lease(lease, _)) = (is_early_end, record) else { continue };
+        for (kind, lease, frontend) in early_ends {
+            // A recently reserved lease has two records, which end together.
+            if lease.pool != PoolId(0) && fixed.get(&lease.prefix) == Some(&&lease.binding) {
+                continue;
+            }
             let last = announced.entry(lease.prefix).or_insert_with(|| held_now(lease.prefix));
             // A fixed lease can be released after its expiry was announced.
             if lease.version == self.cluster.applied || last.is_some_and(|last| last.binding == lease.binding)

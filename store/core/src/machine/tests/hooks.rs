@@ -4,7 +4,8 @@ use super::fixture::{Fixture, VALID_SECS, address};
 use super::restore::restore_with;
 use crate::machine::{Command, Outcome, RestoreOptions};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::types::Epoch;
+use leasehold_proto::session::SessionBatch;
+use leasehold_proto::types::{Epoch, Prefix};
 use leasehold_proto::v1::ChangeKind::{self, Declined, Ended, Expired, Leased, Released, Renewed};
 use leasehold_proto::v1::{self, HookEventType, HookSettings};
 
@@ -87,9 +88,8 @@ fn adopted_and_imported_leases_are_assigned() {
     assert_eq!(deliver(&mut fx), [Leased; 2]);
 }
 
-#[test]
-fn a_fixed_lease_expires_once() {
-    let ((mut fx, a), at) = (serving(), address(0x100));
+/// Reserves the address for client 1, and returns the batch that reports its fixed lease.
+fn reserve_and_renew(fx: &mut Fixture, a: Epoch, at: Prefix) -> SessionBatch {
     let host = v1::Host {
         name: "h".into(),
         duid: vec![0, 3, 0, 1, 1],
@@ -100,6 +100,33 @@ fn a_fixed_lease_expires_once() {
     fx.acknowledge(a);
     let (mut batch, base_version) = (fx.batch(a), fx.machine.reservation(at).unwrap().since);
     batch.fixed.push(LeaseUpdate { base_version, ..fx.update(UpdateKind::Promise, at, 1) });
+    batch
+}
+
+#[test]
+fn a_reserved_pool_lease_ends_once_and_in_its_pool() {
+    for end in [Released, Expired] {
+        let ((mut fx, a), at) = (serving(), address(0x10));
+        let pools = vec!["pool".into()];
+        fx.apply(vec![Command::PutHook(HookSettings { pools, ..settings("all") })]);
+        fx.promise(a, at, 1).unwrap();
+        fx.wait(1);
+        let mut batch = reserve_and_renew(&mut fx, a, at);
+        if end == Released {
+            batch.updates.push(fx.update(UpdateKind::Release, at, 1));
+            batch.fixed.push(fx.update(UpdateKind::Release, at, 1));
+        }
+        fx.send(batch);
+        fx.advance_with(a, 3000);
+        let events = deliver(&mut fx).into_iter().filter(|kind| *kind != Renewed);
+        assert_eq!(Vec::from_iter(events), [Leased, end]);
+    }
+}
+
+#[test]
+fn a_fixed_lease_expires_once() {
+    let ((mut fx, a), at) = (serving(), address(0x100));
+    let batch = reserve_and_renew(&mut fx, a, at);
     fx.send(batch);
     fx.advance_with(a, 180);
     fx.open("b");
