@@ -71,12 +71,22 @@ async fn run(
     let cannot_start = |error| Failure::unavailable("cannot start the program", error);
     let mut command = Command::from(launcher::command(program, variables).map_err(cannot_start)?);
     let (status, stderr) = supervise(command.args(argument), input).await.map_err(cannot_start)?;
+    let mut detail = String::from_utf8_lossy(stderr.trim_ascii()).replace(char::is_control, " ");
+    if detail.contains("Permission denied") {
+        detail.push_str(" (the sandbox denies paths that are not in the hook's `read` or `write`)");
+    }
     if status.success() {
+        if !detail.is_empty() {
+            let program = program.path.display();
+            // Log reference: A hook's program wrote `detail` to standard error but exited with status 0, so the event
+            // counts as delivered. Check that the program did its work.
+            tracing::warn!(event = "hook_error_output", %program, detail, "a hook's program wrote to standard error");
+        }
         return Ok(());
     }
     Err(Failure {
         reason: format!("the program failed ({status})"),
-        detail: String::from_utf8_lossy(stderr.trim_ascii()).replace(char::is_control, " "),
+        detail,
         is_permanent: status.code() == Some(REJECTED),
         is_unavailable: matches!(status.code(), Some(TRY_LATER | launcher::CANNOT_EXECUTE)),
     })
