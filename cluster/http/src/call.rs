@@ -1,5 +1,6 @@
 //! A request as handlers see it, and the conventions that they share.
 
+use axum::Json;
 use axum::extract::Query;
 use axum::http::{Extensions, HeaderMap, Uri};
 use bytes::Bytes;
@@ -45,8 +46,11 @@ impl Call {
             return Err(Problem::invalid("the body seems to be UTF-16; send JSON as UTF-8"));
         }
         let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
-        serde_json::from_slice(if body.trim_ascii().is_empty() { b"{}" } else { body })
-            .map_err(|error| Problem::invalid(format!("invalid JSON body: {error}")))
+        let parsed = Json::from_bytes(if body.trim_ascii().is_empty() { b"{}" } else { body });
+        parsed.map(|Json(value)| value).map_err(|error| {
+            let cause = std::error::Error::source(&error).unwrap_or(&error);
+            Problem::invalid(format!("invalid JSON body: {cause}"))
+        })
     }
 }
 

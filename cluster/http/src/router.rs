@@ -76,7 +76,7 @@ async fn handle(route: &Route, request: Request) -> Result<Response, Problem> {
 
 async fn read_body(body: Body, max: usize) -> Result<Bytes, Problem> {
     let too_large = || {
-        let detail = format!("the body exceeds this route's limit of {} MiB", max >> 20);
+        let detail = format!("the body exceeds this route's limit of {} KiB", max >> 10);
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", detail)
     };
     if body.size_hint().lower() > max as u64 {
@@ -97,7 +97,7 @@ async fn read_body(body: Body, max: usize) -> Result<Bytes, Problem> {
 fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
     let known: Vec<_> = route.query.iter().map(|parameter| &*parameter.name).collect();
     let mut seen = BTreeSet::new();
-    for (name, _) in call.query::<Vec<(String, String)>>()? {
+    for (name, value) in call.query::<Vec<(String, String)>>()? {
         if !known.contains(&name.as_str()) {
             let hint = did_you_mean(&name, known.iter().copied());
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
@@ -105,12 +105,21 @@ fn check_input(route: &Route, call: &Call) -> Result<(), Problem> {
                 "unknown query parameter `{name}` (this route takes {known}){hint}"
             )));
         }
+        // An unset shell variable must not switch a filter off.
+        if value.is_empty() {
+            return Err(Problem::invalid(format!("query parameter `{name}` is empty; set it or omit it")));
+        }
         if let Some(name) = seen.replace(name) {
             return Err(Problem::invalid(format!("query parameter `{name}` is given twice")));
         }
     }
     if route.requests.is_empty() && !matches!(call.body.trim_ascii(), b"" | b"{}" | b"null") {
         return Err(Problem::invalid("this route takes no body; put its parameters in the query"));
+    }
+    if call.headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"multipart/")) {
+        return Err(Problem::invalid(
+            "forms are not supported; with curl, send a file with --data-binary @FILE",
+        ));
     }
     if route.method == "PUT" && call.body.is_empty() {
         return Err(Problem::invalid("the body is empty; send the whole resource"));

@@ -1,6 +1,8 @@
 //! Converts JSON to requests.
 
-use leasehold_admin::selectors::{parse_duid, parse_lease, parse_mac};
+use std::net::Ipv6Addr;
+
+use leasehold_admin::selectors::{parse_duid, parse_mac};
 use leasehold_proto::types::{Prefix, did_you_mean, parse_hex};
 use prost_reflect::{DynamicMessage, Kind, Value as Proto};
 use serde_json::Value;
@@ -86,7 +88,10 @@ fn unix_ms(text: &str) -> Result<u64, &'static str> {
 
 fn bytes(form: &Form, text: &str) -> Result<Vec<u8>, String> {
     Ok(match form {
-        Form::Address => parse_lease(text)?.octets().to_vec(),
+        Form::Address => {
+            let expected = "expected one IPv6 address; for a delegated prefix, omit the length";
+            text.parse::<Ipv6Addr>().map_err(|_| expected)?.octets().to_vec()
+        }
         Form::Duid => parse_duid(text)?.as_bytes().to_vec(),
         Form::Mac => parse_mac(text).map_err(|_| "expected a MAC address such as 02:00:5e:10:00:01")?.0,
         Form::RelayOption if !text.starts_with("0x") => text.into(),

@@ -98,7 +98,7 @@ fn check_lines(text: &str) -> Result<(), Problem> {
     }
     // `curl -d` removes line breaks, which would leave a long header and nothing to import.
     if !text.contains(['\n', '\r']) && !text.trim_start().starts_with(['[', '{']) {
-        return Err(Problem::invalid("the file has no rows; with curl, use --data-binary instead of -d"));
+        return Err(Problem::invalid("the file has no rows; with curl, send it with --data-binary @FILE"));
     }
     Ok(())
 }

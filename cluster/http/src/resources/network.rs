@@ -184,7 +184,15 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     apply(&call, async || {
         let file = read(&call).await?.map_err(invalid_file)?;
-        Ok(Draft { source: source_files(&file), file, note: String::new(), edit: None })
+        let mut source = source_files(&file);
+        // Putting back what GET returned must not replace a source that has comments.
+        if matches!(&source[..], [only] if is_json(&only.text))
+            && let Some(active) = active_network(&call.access).await?
+            && differences(&call.access, active, &file, false).await?.is_some_and(|all| all.is_empty())
+        {
+            source.clear();
+        }
+        Ok(Draft { source, file, note: String::new(), edit: None })
     })
     .await
 }
@@ -215,7 +223,7 @@ async fn check(call: Call) -> Result<Json<NetworkCheck>, Problem> {
         && let Ok(file) = file
         && let Some(active) = active_network(&call.access).await?
     {
-        result.differences = differences(&call.access, active, file, false).await?;
+        result.differences = differences(&call.access, active, &file, false).await?;
     }
     Ok(Json(result))
 }

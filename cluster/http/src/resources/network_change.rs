@@ -83,7 +83,7 @@ async fn earlier_source(
         let (Ok(file), files) = blocking(move || (NetworkConfig::check_files(&files), files)).await? else {
             break;
         };
-        let is_current = differences(access, active, file, stale).await?.is_some_and(|all| all.is_empty());
+        let is_current = differences(access, active, &file, stale).await?.is_some_and(|all| all.is_empty());
         return Ok(if is_current { files } else { Vec::new() });
     }
     Ok(Vec::new())
@@ -93,7 +93,7 @@ async fn earlier_source(
 pub(super) async fn differences(
     access: &StoreAccess,
     active: v1::Network,
-    file: Checked<NetworkConfig>,
+    file: &Checked<NetworkConfig>,
     stale: bool,
 ) -> Result<Option<Vec<String>>, Problem> {
     let mut new = file.config.to_wire();

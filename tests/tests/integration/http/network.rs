@@ -75,6 +75,7 @@ fn edits_are_not_lost(admin: &Client) {
     put(&admin.header("If-None-Match", "*"), "", NETWORK).expect(412);
 
     let mut network = admin.get("/v1/network").expect(200);
+    assert_eq!(admin.put("/v1/network", &network).expect(200)["changed"], false);
     network["options"]["dns_servers"] = json!(["2001:db8:1::54"]);
     for path in ["/v1/network?dry_run=true", "/v1/network"] {
         let change = by_version.put(path, &network).expect(200);

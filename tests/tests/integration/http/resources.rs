@@ -75,11 +75,15 @@ fn a_host_can_be_put_as_it_was_read(api: &Client) {
         (json!({ "duid": "000909", "link": "wan" }), 400, "wan"),
         (json!({ "duid": "000909", "options": { "dns_server": [] } }), 400, "dns_server"),
         (json!({ "duid": "000909", "addresses": ["2001:db8:1::9"] }), 409, "printer"),
+        (json!({ "duid": "000909", "valid_lifetime": 3600 }), 400, "valid_lifetime: "),
         (read, 400, "differs from the path"),
     ] {
         let problem = api.put("/v1/hosts/other", &body).expect(status);
         assert!(problem["detail"].as_str().unwrap().contains(reason), "{problem}");
     }
+    api.send("POST", "/v1/hosts", "multipart/form-data", "name,duid\nother,000909\n").expect(400);
+    api.get("/v1/leases?link=").expect(400);
+    api.get("/v1/history?address=2001:db8:1::/64").expect(400);
     api.delete("/v1/hosts/other").expect(404);
     api.delete("/v1/hosts/z1").expect(409);
 }
