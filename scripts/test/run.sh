@@ -54,8 +54,9 @@ system() {
     missing=$root step setup "detection of missing packages" scripts/test/setup.sh
     step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console/web test
     wait
-    missing=$history step upgrade "from the latest release (about a minute)" "${ignored[@]}" --test-threads 1 upgrade::
+    missing=$history step upgrade "from the latest release (about a minute)" "${ignored[@]}" --test-threads 1 upgrade:: &
     step fuzz "each target for 20 seconds" scripts/test/fuzz.sh 20
+    wait
     cat "$target"/test-tables/*.table "$logs/fuzz.out" 2>/dev/null
 }
 
