@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold_proto::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1::{self, Warning, WarningCode};
 use leasehold_store_core::machine::{Command, FORMAT_HOOKS, Hook, Outcome};
@@ -69,7 +70,10 @@ impl Replica {
             for link in links.iter().filter(|name| network.links.iter().all(|link| link.name != **name)) {
                 warn(WarningCode::HookMisconfigured, format!("selects link {link}, which does not exist"));
             }
-            for pool in pools.iter().filter(|name| network.pools.iter().all(|pool| pool.name != **name)) {
+            for pool in pools
+                .iter()
+                .filter(|name| network.pools.iter().all(|pool| configured_name(&pool.name) != *name))
+            {
                 warn(WarningCode::HookMisconfigured, format!("selects pool {pool}, which does not exist"));
             }
         }
