@@ -6,14 +6,14 @@ tests:
     promql_expr_test:
       # No alerts fire for a drained frontend, a leader change or the healthy cluster.
       - expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])'
-        eval_time: 390s
+        eval_time: 375s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 3300s
+        eval_time: 3285s
         exp_samples: []
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
         eval_time: 495s
@@ -21,7 +21,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: store-2 has a certificate that expires in 20 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
         eval_time: 495s
@@ -37,15 +37,15 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 480s
+        eval_time: 465s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing",instance="fe-a",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
         eval_time: 795s
@@ -53,7 +53,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
         eval_time: 615s
@@ -62,738 +62,796 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 795s
+        eval_time: 780s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 540s
+        eval_time: 555s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 1080s
+        eval_time: 1110s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 540s
+        eval_time: 555s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 915s
+        eval_time: 945s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 540s
+        eval_time: 555s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 930s
+        eval_time: 945s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 more clients exhaust the pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1095s
+        eval_time: 1125s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1305s
+        eval_time: 1365s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing",job="leasehold",pool="guests",severity="critical"}', value: 1}
       # Before and after: disk writes on store-2 hang
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1095s
+        eval_time: 1140s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1260s
+        eval_time: 1290s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
+      # Before and after: 400 leases for a hook whose receiver is down
+      - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
+        eval_time: 390s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
+        eval_time: 495s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
+      # Before and after: 400 leases for a hook whose receiver is down
+      - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
+        eval_time: 390s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
+        eval_time: 1260s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a is paused half of the time at 1,000 clients/s
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1335s
+        eval_time: 1395s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1605s
+        eval_time: 1650s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall drops responses from fe-a
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1635s
+        eval_time: 1695s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1890s
+        eval_time: 1950s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 1950s
+        eval_time: 2025s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2160s
+        eval_time: 2235s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 1950s
+        eval_time: 2025s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2160s
+        eval_time: 2250s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected, with an autonomy of 40 s
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 1950s
+        eval_time: 2025s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2460s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 1980s
+        eval_time: 2070s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2340s
+        eval_time: 2445s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected and 300 clients exhaust its reserve
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 1980s
+        eval_time: 2085s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2295s
+        eval_time: 2415s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down while running, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2400s
+        eval_time: 2490s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2610s
+        eval_time: 2655s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 1380s
+        eval_time: 1365s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 2280s
+        eval_time: 2250s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2655s
+        eval_time: 2685s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2850s
+        eval_time: 2865s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2655s
+        eval_time: 2685s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2880s
+        eval_time: 2910s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2910s
+        eval_time: 2925s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3030s
+        eval_time: 3045s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: all store nodes start with empty disks
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3045s
+        eval_time: 3060s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3150s
+        eval_time: 3135s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3165s
+        eval_time: 3150s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3300s
+        eval_time: 3285s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
       - series: 'leasehold_health_findings{code="ca_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="ca_unused",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="clock_wrong",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 1+0x95 0+0x37 1+0x33 stale _ 0+0x14
+        values: 0+0x26 _ 0 0 1+0x6 stale _x42 1+0x57 0+0x35 1+0x31 0+0x14
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x27 1+0x5 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_health_findings{code="data_loss",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="data_loss",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 1+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 1+0x14
       - series: 'leasehold_health_findings{code="data_loss",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="disk_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="disk_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0 0 1+0x36 0+0x128 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="disk_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x2 1+0x37 0 stale _x140
       - series: 'leasehold_health_findings{code="disk_slow",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0 0 1+0x41 0+0x8 1+0x2 0+0x111 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x13 1 1 0+0x124
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0 0 1+0x39 stale _x140
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="election_blocked",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="frontend_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x95 1+0x36 0 1 0+0x32 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x57 1+0x36 0+0x45
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="frontend_drained",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 1 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0 1 1+0x20 0+0x3 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 1+0x21 0+0x11 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="history_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="history_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x2 1+0x35 0+0x128 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="history_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x2 1+0x37 0 stale _x140
+      - series: 'leasehold_health_findings{code="hook_events_dropped",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: 0+0x220
+      - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-1",job="leasehold",severity="action"}'
+        values: 0+0x26 _ 0 0 1+0x6 stale _x42 1+0x125 0+0x14
+      - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 1+0x41 stale _x140
+      - series: 'leasehold_health_findings{code="hook_lagging",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: 0+0x220
+      - series: 'leasehold_health_findings{code="hook_lagging",instance="store-1",job="leasehold",severity="action"}'
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+      - series: 'leasehold_health_findings{code="hook_lagging",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x41 stale _x140
+      - series: 'leasehold_health_findings{code="hook_misconfigured",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: 0+0x220
+      - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-1",job="leasehold",severity="action"}'
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+      - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="link_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="link_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x94 1+0x5 0+0x39
       - series: 'leasehold_health_findings{code="link_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="link_limit",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="link_limit",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 2+0x95 1+0x36 2 1 2+0x32 stale _ 0+0x14
+        values: 0+0x26 _ 0 0 2+0x6 stale _x42 2+0x57 1+0x37 2+0x29 0+0x14
       - series: 'leasehold_health_findings{code="link_limit",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x27 2+0x5 stale _x184
+        values: _x38 2+0x41 stale _x140
       - series: 'leasehold_health_findings{code="no_leader",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="no_leader",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x160 1+0x6 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x118 1+0x6 0+0x14
       - series: 'leasehold_health_findings{code="no_leader",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="no_network",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="no_network",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="no_network",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 1 1 0+0x41 1+0x8 0+0x90 1+0x16 0+0x6 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 1+0x13 0+0x88 1+0x15 0+0x21
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 1 0 0+0x39 stale _x140
       - series: 'leasehold_health_findings{code="other",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="other",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="other",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="pool_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="pool_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x38 1+0x52 2+0x33 1 2 2+0x39 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 1+0x52 2+0x72 0+0x14
       - series: 'leasehold_health_findings{code="pool_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 1+0x38 0+0x128 stale _ 0+0x14
+        values: 0+0x26 _ 0 0 1+0x6 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x27 1+0x5 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="relationship_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="renewal_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="restore_hold",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="unknown_leases",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="unknown_link",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 0 stale _x34 1+0x167 stale _ 0+0x14
+        values: 0+0x26 _ 1+0x8 stale _x42 1+0x125 0+0x14
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-2",job="leasehold",severity="action"}'
-        values: _x3 0+0x25 1+0x7 stale _x184
+        values: _x38 0 1 1+0x39 stale _x140
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x34 0+0x167 stale _x16
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 stale _x14
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 0 1 stale _x34 0+0x167 stale _x16
+        values: 0 1 1+0x20 0+0x3 _ 0+0x8 stale _x42 0+0x125 stale _x14
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x3 1+0x21 0+0x11 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x34 1+0x167 stale _x16
+        values: 1+0x26 _ 1+0x8 stale _x42 1+0x125 stale _x14
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x3 1+0x33 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 1 0 stale _x34 1+0x95 0+0x36 1 0 1+0x32 stale _x16
+        values: 1 1 0+0x20 1+0x3 _ 1+0x8 stale _x42 1+0x57 0+0x36 1+0x30 stale _x14
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x3 1 0 0+0x19 1+0x11 stale _x184
+        values: _x38 1+0x41 stale _x140
+      - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-1",job="leasehold"}'
+        values: 0+0x26 _ 0 0 10 110 186+0x4 stale _x42 186+0x125 0+0x14
+      - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-2",job="leasehold"}'
+        values: _x38 186+0x41 stale _x140
+      - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-1",job="leasehold"}'
+        values: 0+0x26 _ 0+1x2 2 2 3+1x3 stale _x42 47+1x125 0+0x14
+      - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-2",job="leasehold"}'
+        values: _x38 7+1x41 stale _x140
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 31535991+0x221
+        values: 31535991+0x220
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 31535991+0x220
+        values: 31535991+0x220
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: 31535991+0x29 86429+0x183 stale _x7
+        values: 31535991+0x28 86428+0x182 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: 31535991+0x169 31536169+0x5 _ 31536169+0x35 stale _x8
+        values: 31535991+0x173 31536173+0x37 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: 31535991 31535991 _ 31535991+0x201 stale _ 31535991+0x14
+        values: 31535991+0x36 stale _ 31535991+0x181
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: 31535991+0x29 1728028+0x6 stale _ 1728028+0x140 stale _x26 1728028+0x14
+        values: 31535991+0x29 1728028+0x150 stale _x24 1728028+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: _ 31535991+0x28 432029+0x165 stale _x10 432029+0x14
+        values: 31535991+0x29 432028+0x166 stale _x9 432028+0x13
       - series: 'leasehold_certificate_renews{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_certificate_renews{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_certificate_renews{instance="fe-a",job="leasehold"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_certificate_renews{instance="fe-b",job="leasehold"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_certificate_renews{instance="store-1",job="leasehold"}'
-        values: 0 0 _ 0+0x201 stale _ 0+0x14
+        values: 0+0x36 stale _ 0+0x181
       - series: 'leasehold_certificate_renews{instance="store-2",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x140 stale _x26 0+0x14
+        values: 0+0x180 stale _x24 0+0x14
       - series: 'leasehold_certificate_renews{instance="store-3",job="leasehold"}'
-        values: _ 0+0x194 stale _x10 0+0x14
+        values: 0+0x196 stale _x9 0+0x13
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x145 _ 1+0x35 stale _x8
+        values: 0+0x29 1+0x181 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x170 1+0x4 _ 1+0x35 stale _x8
+        values: 0+0x173 1+0x37 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
-        values: 0+0x30 1+0x182 stale _x7
+        values: 0+0x29 1+0x181 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x140 0 1 1+0x2 _ 1+0x35 stale _x8
+        values: 0+0x29 1+0x143 0 1 1+0x35 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: 0 0 1+0x22 0+0x150 _ 0+0x35 stale _x8
+        values: 0 1 1+0x21 0+0x187 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x221
+        values: 1+0x220
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: 1+0x2 0 1 1+0x201 0+0x6 stale _x7
+        values: 1+0x36 0 1 1+0x166 0+0x5 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: 1 1 0 1 1+0x128 0+0x36 1+0x5 _ 1+0x28 0+0x6 stale _x8
+        values: 1+0x138 0+0x34 1+0x31 0+0x5 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x221
+        values: 1+0x220
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: 1+0x133 2+0x79 stale _x7
+        values: 1+0x140 2+0x70 stale _x8
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: 1+0x169 2+0x5 _ 2+0x35 stale _x8
+        values: 1+0x173 2+0x37 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 1+0x130 2+0x70 stale _ 0+0x14
+        values: 1+0x36 stale _ 1+0x100 2+0x65 0+0x14
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: 1+0x36 stale _ 1+0x94 2+0x45 stale _x26 0+0x14
+        values: 1+0x140 2+0x39 stale _x24 0+0x14
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: _ 1+0x132 2+0x61 stale _x10 0+0x14
+        values: 1+0x140 2+0x55 stale _x9 0+0x13
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x221
+        values: 1+0x220
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: 1+0x213 stale _x7
+        values: 1+0x211 stale _x8
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: 1 1 0+0x22 1+0x4 0 1 1+0x138 0 1 1+0x2 _ 1+0x35 stale _x8
+        values: 1 0 0+0x21 1+0x149 0 1 1+0x35 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 1+0x194 0+0x6 stale _ 1+0x14
+        values: 1+0x26 0 1 1+0x7 stale _ 1+0x159 0+0x6 1+0x14
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: 1+0x36 stale _ 1+0x50 0 1 1+0x87 stale _x26 1+0x14
+        values: 1+0x79 0+0x14 1+0x85 stale _x24 1+0x14
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: _ 1+0x194 stale _x10 0 1 1+0x12
+        values: 1+0x196 stale _x9 1+0x13
       - series: 'leasehold_store_data_lost{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_store_data_lost{instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x34 0+0x167 stale _ 1+0x14
+        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 1+0x14
       - series: 'leasehold_store_data_lost{instance="store-2",job="leasehold"}'
-        values: _x3 0+0x33 stale _x184
+        values: _x38 0+0x41 stale _x140
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 478150656+0x220
+        values: 478150656+0x220
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: 478150656 478150656 _ 505413632 477102080 477102080+0x23 505413632 477102080 477102080+0x173 stale _ 495976448 478150656 478150656+0x12
+        values: 478150656 505413632 477102080+0x24 505413632 477102080 477102080+0x7 stale _ 505413632 477102080 477102080+0x164 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: 478150656+0x36 stale _ 505413632 477102080 477102080+0x138 stale _x26 495976448 478150656 478150656+0x12
+        values: 478150656+0x180 stale _x24 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: _ 478150656+0x37 41943040+0x36 478150656+0x119 stale _x10 495976448 478150656 478150656+0x12
+        values: 478150656+0x39 201326592 41943040 41943040+0x36 478150656+0x117 stale _x9 495976448 478150656 478150656+0x11
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: 0 0 _ 0+0x201 stale _ 0+0x14
+        values: 0+0x36 stale _ 0+0x181
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x38 1+0x11 0+0x89 stale _x26 0+0x14
+        values: 0+0x79 1+0x13 0+0x86 stale _x24 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: _ 0+0x194 stale _x10 0+0x14
+        values: 0+0x196 stale _x9 0+0x13
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 536870912+0x220
+        values: 536870912+0x220
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: 536870912 536870912 _ 536870912+0x201 stale _ 536870912+0x14
+        values: 536870912+0x36 stale _ 536870912+0x181
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: 536870912+0x36 stale _ 536870912+0x140 stale _x26 536870912+0x14
+        values: 536870912+0x180 stale _x24 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: _ 536870912+0x194 stale _x10 536870912+0x14
+        values: 536870912+0x196 stale _x9 536870912+0x13
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: _ 19 24 30 35 41+6x26 202+6x134 1011 1016 1022 1028 1033+6x2 1050 1055 1061 1065 1072 1077 1084 1090 1094 1101 1107+6x5 1142+5x2 1158 1164 1169 1174 1180+6x9 1239+6x14
+        values: 18 19 25+6x218
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: 35 38 _ 9 29 51+21x2 113 135 155+21x2 219 240 262 282 304 325 347+21x2 409 430 454 479 499 521 542 23 60 92 113 134 156 177 197 213 233 254 274 296 317 339 360 382 402 424 445 467 487 509 530 552 573 595 615 637 657 678 698+21x2 762 783 805 826 848 869 891 911 933 954 976 997 1022 1045 1066 1086 1107 1127 1148+21x3 1231 1252 1272 1294 1315 1336 1345 1364 1386 1402 1420 1442 1461 1480 1503 1522 1545+20x2 1609 1629 1650 1676 1698+25x2 1776 1823 1882 1953 2027 2061 2082 2105 2125 2147 2167 2189 2209 2232 2253+21x3 2388 2463 2534 2587 2630 2673 2709 2742 2764 2784 2805+21x4 2909+21x2 2971 2991 3012 3033 3053 3074 3094+21x4 3198 3218 3239 3259 3282 3293 3306+17x2 3358+13x2 3399 3414 3430 3444 3457 3474 3489 3497 3510 3518 3523 3535 3555 3576 3595 3615 3636 3658 3677 3694 3715 3734 3754 3776 3796 3818 3829+0x8 stale _ 12 14 14+0x12
+        values: 36 10 31 51 72+21x2 134+20x2 195 215 236+21x6 382+21x3 476 497 519 540 5 52 155 266 365 438 458 479 499 520 stale _ 16 36 57 76 96+21x2 158+20x2 220 239 260+19x2 318+20x2 379 398 418 439 459 477 498+20x3 579 599 620 637 657+20x3 738 758 779 781 781 806 830 851 873+21x2 937 958 980 1000 1022 1043 1065 1085 1107 1131 1197 1233 1279 1324 1377 1424 1478 1544 1600 1665 1713 1743 1799 1837 1891 1940 1995 2034 2071 2130 2138 2157 2180 2202 2223 2247 2268 2288 2311+21x5 2436 2458 2478 2529 2614 2688 2740 2791 2830 2864 2901 2927 2948+21x5 3073+21x2 3135 3155 3176 3197 3217 3238 3257 3278 3300+21x2 3362+21x5 3497+21x5 3627 3665 3693 3714 3736 3757 3779 3803 3825 3846 3868 3889 3911 3932 3954 3975 3997 4018 4040 4061 4083 4104 4126 4139 4139+0x7 15+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: 34 34 46 50 68 89 111+21x4 215 237 258 280 301 323 344 366 387 409 430 451 471 493 523 543 565+21x2 651 687 707 728 750 771 791 stale _ 6 15 25 35 44+10x9 143+10x7 222+10x8 311+10x5 363+0x13 365 365 366 387 403 420 443 464 481 504 524 545 565 585 609+20x2 675 698 722 749 774 816 863 925 999 1043 1063 1085 1106 1128 1149 1170 1192 1212 1234 1255 1275 1298 1348 1423 1488 1545 1582 1625 1664 1696 1721 1741 1762+21x4 1866 1886 1908+20x2 1969 1990 2010 2031 2051+21x4 2155 2175 2196+20x2 2250 2261 2273 2289 2307 2319 2332 2345 2363 2372 2386 2398 2411 2426 2438 2445 2454 stale _x26 9 14 14+0x12
+        values: 33 38 58+21x4 162 182 203 224 244+21x7 411 432 452 473 501 522 542 564 584 605 691 799 898 980 1003 1024 1044 1065 1074 1100 1114+10x3 1153+10x5 1212+10x5 1271+10x5 1330+10x4 1379+10x6 1448+10x4 1492+0x15 1494 1495 1556 1597 1635+44x2 1766 1810 1866 1917 1975 2020 2051 2101 2138+47x2 2282 2321 2354 2397 2422 2435 2457 2478 2501 2522 2544 2566 2587 2609 2629 2652 2671+21x2 2735 2756 2784+73x2 2989 3038 3077 3114 3148 3177 3198+21x5 3323+21x3 3406 3426 3447 3467 3488 3507 3528 3550 3571 3592 3612 3633 3653 3674 3694 3715 3745+21x6 3904 3940 3961 3983 4004 4026 stale _x24 8 14 14+0x12
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: _ 34 44 50 64 86 107 129 150 170 192 212 234 255 277 298+21x2 362+21x2 424 445 465 487 514 534 556+21x2 640 671 694 714 737 757 778 791 813 833 855 875 898 919 941+21x3 1026+21x3 1111 1132 1154+21x3 1237+21x2 1299 1321 1342 1364 1385 1407 1427 1450 1470 1492 1513 1535 1556 1578 1599 1625 1647 1667 1688 1708 1729+21x2 1791 1812 1832 1853 1875+21x2 1932 1947 1966 1982 1999 2021 2042 2061 2081+22x2 2142 2164 2183+21x2 2248 2271 2296+26x2 2385 2429 2485 2562 2613 2634 2654 2677 2697 2718 2741+21x2 2805+21x3 2909 2987 3058 3120 3159 3200 3240 3275 3303 3323 3344+21x4 3448 3468 3490+20x2 3551 3572 3592 3613 3633+21x4 3737 3757 3778 3797 3819 3834 3847 3860 3874 3891 3906 3919 3934 3950 3959 3973 3988 4001 4016 4027 4033 4040 4045 4054 4070 4088 4108 4129 4149 4170 4190+18x2 4243 4263 4284 4304 4326 stale _x10 7 14 14+0x12
+        values: 33 39 56 76 97+20x2 158 178 199 220 240+21x2 302+21x4 406 427 447+21x2 518+21x2 580 595 674 778 879 966 998+21x3 1073 1095 1115 1136 1156 1175 1196 1216 1237 1257 1278 1299 1319 1338 1359+20x5 1478 1499 1519+20x2 1580 1599 1620 1641 1661+20x2 1722 1741 1761 1781 1800 1821 1841 1862 1882 1893 1893 1909 1933 1954 1976+21x3 2061 2083 2103 2125 2145+21x3 2225 2279 2321 2357 2402 2450 2496 2541 2598 2654 2708 2753 2782 2830 2865+46x2 3004+38x2 3121 3159 3169 3191 3212+22x2 3277 3299 3320+22x3 3405 3425 3447 3468 3488 3510 3578 3658 3712 3762 3803 3843 3875 3907 3928+21x2 3990 4012 4033 4052 4074+21x2 4136 4156 4178 4197 4219 4238 4259 4279 4300+20x2 4361+21x4 4474 4494 4516+21x2 4578 4600 4632 4669 4690 4713 4733+23x3 4822 4844 4865 4888 4909 4931 4952 4974 4995 5017 5038 5060 5081 5103 stale _x9 14+0x13
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x2 0.01+0x7 0.02+0x7 0.03+0x5 0.04+0x7 0.05+0x7 0.06+0x7 0.07+0x4 0.08+0x7 0.09+0x8 0.1+0x7 0.11+0x5 0.12+0x6 0.13+0x7 0.14+0x7 0.15+0x9 0.16+0x7 0.17+0x8 0.18+0x8 0.19+0x7 0.2+0x7 0.21+0x7 0.22+0x8 0.23+0x4 0.24+0x6 0.25+0x8 0.26+0x6 0.27+0x4 0.28+0x4 0.29+0x4 0.3
+        values: 0+0x4 0.01+0x9 0.02+0x9 0.03+0x11 0.04+0x7 0.05+0x10 0.06+0x7 0.07+0x9 0.08+0x9 0.09+0x8 0.1+0x10 0.11+0x8 0.12+0x8 0.13+0x2 0.14+0x7 0.15+0x9 0.16+0x5 0.17+0x2 0.18+0x8 0.19+0x8 0.2+0x7 0.21+0x8 0.22+0x6 0.23+0x8 0.24+0x6 0.25+0x8 0.26 0.26
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: 0.01 0.01 _ 0.06 0.06 0.07+0x2 0.08 0.08 0.09+0x2 0.1 0.1 0.11+0x3 0.12 0.12 0.13+0x2 0.14 0.14 0.15+0x2 0.02 0.02 0.03 0.03 0.04+0x2 0.05 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.09 0.1 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.14+0x2 0.15 0.15 0.16 0.16 0.17 0.18 0.18 0.19 0.19 0.2 0.2 0.21 0.21 0.22 0.22 0.23 0.23 0.24+0x2 0.25 0.26+0x2 0.27 0.27 0.28 0.28 0.29 0.3+0x2 0.31+0x2 0.32 0.32 0.33 0.33 0.34 0.34 0.35 0.38 0.39 0.39 0.4 0.41 0.41 0.42 0.42 0.43 0.43 0.44 0.44 0.45 0.46 0.48 0.49 0.51 0.51 0.52 0.52 0.53 0.53 0.54+0x2 0.55 0.55 0.56 0.56 0.57 0.58 0.59 0.61 0.62 0.63 0.64 0.65 0.66+0x2 0.67 0.68 0.68 0.69+0x2 0.7 0.7 0.71 0.71 0.72 0.72 0.73+0x2 0.74 0.74 0.75 0.75 0.76 0.76 0.77 0.77 0.78+0x3 0.79+0x2 0.83 0.84 0.85 0.86+0x3 0.87+0x3 0.88 0.89 0.9 0.9 0.91 0.91 0.92 0.93 0.94 0.94 0.95+0x2 0.96 0.96 0.97 0.98+0x8 stale _ 0+0x14
+        values: 0 0.01 0.02 0.04 0.05 0.07 0.08 0.08 0.1 0.1 0.11 0.12 0.13 0.14 0.14 0.15 0.15 0.16 0.16 0.17 0.18 0.18 0.19 0.19 0.21 0.22 0.23 0.01 0.02 0.05 0.06 0.08 0.11 0.12 0.12 0.13 0.13 stale _ 0.01 0.02+0x2 0.03+0x2 0.04+0x3 0.05+0x2 0.06+0x3 0.07+0x2 0.08+0x2 0.09+0x2 0.1+0x3 0.11+0x2 0.12+0x2 0.13+0x4 0.14 0.15 0.15 0.16 0.17 0.18 0.19 0.2 0.21 0.21 0.22 0.22 0.23 0.24 0.24 0.25 0.26 0.27 0.29 0.3 0.33 0.34 0.35 0.36 0.37 0.38 0.39 0.4 0.41 0.42 0.43 0.45 0.45 0.49 0.52 0.52 0.53 0.53 0.54 0.54 0.55 0.55 0.56 0.57 0.58+0x2 0.6 0.61 0.62 0.63 0.65 0.67 0.69 0.71 0.73 0.74 0.75 0.76 0.77 0.77 0.79 0.8 0.81 0.81 0.82 0.82 0.83 0.83 0.84 0.86 0.86 0.87 0.87 0.89 0.9 0.9 0.91 0.92 0.93 0.93 0.94 0.96 0.96 0.97 0.98 0.99 0.99 1 1.01 1.02 1.03 1.05 1.05 1.06 1.07 1.08 1.09 1.09 1.11 1.13 1.13 1.14 1.15 1.15 1.16 1.16 1.17 1.18 1.18 1.19 1.19 1.2 1.21 1.21 1.22+0x9 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: 0 0 0.01 0.01 0.02+0x2 0.03 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.1 0.1 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15 0.16+0x2 0.17 0.18 0.19 0.19 0.2 0.2 0.21 0.21 stale _ 0.64 1.55 2.56 3.57 4.48 5.49 6.51 7.51 8.52 9.53 10.54 11.55 12.55 13.56 14.48 15.49 16.5 17.51 18.53 19.53 20.55 21.56 22.47 23.48 24.5 25.5 26.51 27.52 28.53 29.54 30.55 31.46 32.47 33.48 34.49 35.5 36.51 36.72+0x13 51.48+0x2 51.49+0x2 51.5+0x2 51.51+0x2 51.52 51.52 51.53 51.54 51.54 51.55+0x2 51.56 51.56 51.57 51.58 51.59 51.6 51.6 51.61+0x3 51.62+0x2 51.63+0x2 51.64 51.64 51.65 51.66 51.67 51.68 51.68 51.69 51.7 51.7 51.71+0x3 51.72+0x2 51.73+0x2 51.74+0x2 51.75+0x2 51.76+0x2 51.77+0x2 51.78+0x2 51.79+0x4 51.8+0x2 51.81+0x2 51.82 51.83 51.83 51.84+0x3 stale _x26 0+0x14
+        values: 0 0 0.01+0x2 0.02+0x2 0.03+0x3 0.04+0x3 0.05+0x3 0.06+0x2 0.07+0x2 0.08+0x2 0.09 0.11 0.12 0.13 0.13 0.14+0x3 0.15 0.65 1.68 2.7 3.71 4.62 5.64 6.66 7.67 8.7 9.71 10.63 11.64 12.65 13.67 14.67 15.69 16.61 17.64 18.65 19.66 20.67 21.68 22.6 23.61 24.62 25.64 26.66 27.58 28.6 29.61 30.62 31.63 32.64 33.65 34.56 35.58 36.59 37.6 38.61 39.01+0x15 55.55 55.55 55.56 55.56 55.57 55.58 55.59 55.6 55.61 55.61 55.62 55.63 55.64 55.64 55.65 55.66 55.66 55.67 55.68 55.69 55.69 55.7 55.7 55.71 55.71 55.72+0x2 55.73+0x2 55.74 55.75+0x3 55.76+0x2 55.77 55.79 55.8 55.81 55.82 55.82 55.83 55.83 55.84 55.84 55.85+0x2 55.86+0x2 55.87+0x2 55.88+0x2 55.89+0x3 55.9+0x2 55.91+0x2 55.92+0x2 55.93 55.93 55.94+0x2 55.95+0x2 55.96 55.96 55.97+0x2 stale _x24 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: _ 0 0.01+0x2 0.02 0.02 0.03 0.04 0.05 0.05 0.06+0x2 0.07+0x2 0.08+0x2 0.09 0.09 0.1+0x2 0.11 0.11 0.12+0x2 0.13 0.13 0.14+0x2 0.15+0x2 0.16 0.16 0.17+0x2 0.18 0.18 0.19 0.19 0.2+0x2 0.21+0x2 0.22 0.23+0x2 0.24 0.24 0.25+0x2 0.26 0.26 0.27 0.27 0.28+0x2 0.29 0.29 0.3+0x2 0.31 0.31 0.32+0x2 0.33+0x2 0.34+0x2 0.35 0.35 0.36+0x3 0.37 0.37 0.38+0x2 0.39+0x2 0.41+0x2 0.42 0.42 0.43 0.43 0.44+0x2 0.45 0.45 0.46 0.47 0.47 0.48 0.49 0.5+0x2 0.51+0x3 0.52+0x2 0.53+0x2 0.54 0.55 0.56 0.57 0.58 0.58 0.59 0.59 0.6+0x2 0.61+0x2 0.62+0x2 0.63+0x2 0.64+0x2 0.65+0x2 0.66+0x2 0.67+0x3 0.68+0x3 0.69 0.69 0.7 0.7 0.71+0x2 0.72+0x2 0.73+0x3 0.74+0x2 0.75 0.75 0.76 0.76 0.77 0.78+0x2 0.79+0x2 0.8 0.8 stale _x10 0+0x14
+        values: 0 0 0.01+0x3 0.02+0x3 0.03+0x3 0.04+0x2 0.05+0x2 0.06+0x3 0.07+0x2 0.08 0.08 0.09 0.1 0.12 0.13 0.14+0x2 0.15+0x2 0.16+0x2 0.17+0x2 0.18+0x2 0.19+0x2 0.2+0x3 0.21+0x2 0.22+0x2 0.23+0x2 0.24+0x3 0.25+0x2 0.26+0x2 0.27+0x2 0.28+0x4 0.29+0x2 0.3+0x2 0.31+0x3 0.32+0x2 0.33 0.33 0.34 0.35 0.35 0.36 0.37 0.37 0.38 0.39 0.4 0.41 0.41 0.42 0.43 0.43 0.44 0.45 0.46 0.46 0.48+0x2 0.49 0.49 0.5 0.5 0.51+0x2 0.52+0x2 0.53+0x2 0.54+0x2 0.56 0.57 0.58 0.58 0.59 0.6 0.6 0.61+0x2 0.62+0x2 0.63+0x2 0.64+0x2 0.65+0x2 0.66+0x2 0.67+0x2 0.68+0x2 0.69+0x2 0.7 0.7 0.71+0x2 0.72 0.72 0.73 0.73 0.74+0x2 0.75+0x2 0.76 0.76 0.77+0x2 0.78+0x2 0.79+0x2 0.8+0x2 stale _x9 0+0x13
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: 0 0 _ 0+0x201 stale _ 0+0x14
+        values: 0+0x36 stale _ 0+0x181
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x140 stale _x26 0+0x14
+        values: 0+0x180 stale _x24 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: _ 0+0x38 1+0x35 0+0x119 stale _x10 0+0x14
+        values: 0+0x40 1+0x37 0+0x117 stale _x9 0+0x13
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: 1 1 _ 0+0x33 1+0x160 0+0x6 stale _ 1+0x14
+        values: 1+0x26 0 1 1+0x7 stale _ 0+0x40 1+0x118 0+0x6 1+0x14
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: 0+0x2 1+0x33 stale _ 0+0x140 stale _x26 0+0x14
+        values: 0+0x37 1+0x41 0+0x100 stale _x24 0+0x14
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: _ 0+0x194 stale _x10 0+0x14
+        values: 0+0x196 stale _x9 0+0x13
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: 1 1 stale _x34 0 0 1+0x41 0+0x8 1+0x90 0+0x16 stale _x8 1+0x14
+        values: 1+0x26 _ 1+0x8 stale _x42 0+0x13 1+0x88 0+0x15 stale _x6 1+0x14
       - series: 'leasehold_store_quorum_margin{instance="store-2",job="leasehold"}'
-        values: _x3 1+0x33 stale _x184
+        values: _x38 0 1 1+0x39 stale _x140
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: 3 3 _ 3+0x201 stale _ 3+0x14
+        values: 3+0x36 stale _ 3+0x181
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: 3+0x36 stale _ 3+0x140 stale _x26 3+0x14
+        values: 3+0x180 stale _x24 3+0x14
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: _ 3+0x194 stale _x10 0 3 3+0x12
+        values: 3+0x196 stale _x9 3+0x13
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+15x221
+        values: 0+15x220
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 15+15x220
+        values: 0+15x220
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: 0+15x213 stale _x7
+        values: 0+15x108 1636 1650 1665+15x100 stale _x8
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: 0+15x29 510+15x145 _ 2715+15x35 stale _x8
+        values: 0+15x28 495+15x182 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: 0 15 _ 45+15x201 stale _ 3105+15x14
+        values: 0+15x36 stale _ 585+15x181
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: 0+15x36 stale _ 585+15x140 stale _x26 3105+15x14
+        values: 0+15x180 stale _x24 3090+15x14
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: _ 15+15x194 stale _x10 3105+15x14
+        values: 0+15x196 stale _x9 3105+15x13
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: 0 0 stale _x34 5 5 6 7 7+0x34 5+0x16 4+0x35 5+0x3 4+0x29 3 4 4+0x4 5 4 5+0x8 6+0x23 stale _ 1+0x14
+        values: 0+0x26 _ 1 1 5+0x6 stale _x42 6+0x15 5+0x36 6+0x4 5+0x36 6 7 7+0x3 6 6 7+0x22 1+0x14
       - series: 'leasehold_warnings{instance="store-2",job="leasehold"}'
-        values: _x3 0+0x25 1 1 4+0x5 stale _x184
+        values: _x38 5 5 6 8 8+0x36 6 stale _x140
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x221
+        values: 1+0x220
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: 1+0x213 0+0x7
+        values: 1+0x211 0+0x8
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: 1+0x175 _ 1+0x35 0+0x8
+        values: 1+0x211 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: 1 1 0 1 1+0x200 0 0 1+0x14
+        values: 1+0x36 0 0 1+0x181
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: 1+0x36 0 0 1+0x140 0+0x26 1+0x14
+        values: 1+0x180 0+0x24 1+0x14
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: _ 1+0x194 0+0x10 1+0x14
+        values: 1+0x196 0+0x9 1+0x13
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: _ 0+0x220
+        values: 0+0x220
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: 0 0 _ 0+0x167 1+0x33 stale _ 0+0x14
+        values: 0+0x36 stale _ 0+0x134 1+0x31 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: 0+0x36 stale _ 0+0x131 1+0x8 stale _x26 0+0x14
+        values: 0+0x174 1+0x5 stale _x24 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: _ 0+0x169 1+0x24 stale _x10 0+0x14
+        values: 0+0x174 1+0x21 stale _x9 0+0x13
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86395-1x2 86400+0x218
+        values: 86395 86394 86400+0x218
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="cable"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86398 86399 86398 86400 86399 86400 86400+0x31 86399 86400 86400+0x51 86399+0x10 86400 86399 86399 86399 86400+0x9 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x50 86399 86400 86400+0x14 86399-1x4 86395-1x11 stale _x7
+        values: 86398 86399 86399 86400 86400+0x23 86399 86400 86400+0x7 86399 86400 86400+0x38 86399 86398 86400+0x33 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400+0x64 86399-1x13 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 38 39 38 40 39 40 40+0x31 39 40 40+0x51 39+0x10 40 39 39 39 40+0x9 39 40 39 40 39 40 39 40 39 40 39 40 40+0x50 39 40 40+0x14 39-1x4 35-1x11 stale _x7
+        values: 38 39 39 40 40+0x23 39 40 40+0x7 39 40 40+0x38 39 38 40+0x33 39 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40+0x64 39-1x13 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86398 86399 86398 86400 86399 86400 86400+0x31 86399 86400 86400+0x51 86399+0x10 86400 86399 86399 86399 86400+0x9 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x50 86399 86400 86400+0x14 86399-1x4 86395-1x11 stale _x7
+        values: 86398 86399 86399 86400 86400+0x23 86399 86400 86400+0x7 86399 86400 86400+0x38 86399 86398 86400+0x33 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400+0x64 86399-1x13 stale _x8
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="cable"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86399 86398 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86400 0 86400 86399 86400 86399 86400-1x2 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399+0x2 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x38 0 86400 86399 86398 86399 _ 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x10 stale _x8
+        values: 86399+0x3 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x36 0 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 39 38 39+0x2 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 39 38 39 38 40 0 40 39 40 39 40-1x2 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39+0x2 38 39 38 39 39 39 38 39 38 39 38 39 38 40 40+0x36 39 38 39-1x39 40-1x2 39 _ 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x6 33-1x10 stale _x8
+        values: 39+0x3 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 38 40 40 39 38 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38-1x2 38 39 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 40 40+0x36 39 38 39-1x36 0 40 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x6 33-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86399 86398 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86400 0 86400 86399 86400 86399 86400-1x2 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399+0x2 86398 86399 86398 86399 86399 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x38 0 86400 86399 86398 86399 _ 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x10 stale _x8
+        values: 86399+0x3 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x36 0 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86400+0x221
+        values: 86400+0x220
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="cable"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86400+0x213 stale _x7
+        values: 86400+0x211 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 40+0x213 stale _x7
+        values: 40+0x211 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x7
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86400+0x213 stale _x7
+        values: 86400+0x211 stale _x8
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="cable"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400+0x175 _ 86400+0x35 stale _x8
+        values: 86400+0x211 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40+0x175 _ 40+0x35 stale _x8
+        values: 40+0x211 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400+0x175 _ 86400+0x35 stale _x8
+        values: 86400+0x211 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x205 18446744073709550000+0x14
+        values: 18446744073709552000+0x205 18446744073709550000+0x14
+      - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="cable"}'
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x34 1+0x38 0+0x128 stale _x16
+        values: 20+0x26 _ 15 5 1+0x6 stale _x42 0+0x125 stale _x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x34 256+0x133 171+0x33 stale _x16
+        values: 256+0x26 _ 256+0x8 stale _x42 256+0x93 171 159 156+0x29 stale _x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x15 18446744073709550000+0x40 18446744073709548000+0x2 18446744073709545000+0x3 18446744073709543000+0x2 18446744073709541000+0x4 18446744073709540000 18446744073709540000 18446744073709537000+0x39 18446744073709535000+0x53 stale _x16
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709550000+0x16 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000 18446744073709535000 18446744073709533000+0x18 18446744073709531000+0x72 stale _x14
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x34 1+0x91 0+0x33 1 0 0+0x39 stale _x16
+        values: 1+0x26 _ 1+0x8 stale _x42 1+0x52 0+0x72 stale _x14
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="cable"}'
+        values: _x38 18446744073709552000+0x41 stale _x140
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x3 20+0x26 10 1 1+0x4 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x3 18446744073709552000+0x33 stale _x184
+        values: _x38 18446744073709552000+0x41 stale _x140
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x3 256+0x33 stale _x184
+        values: _x38 256+0x41 stale _x140
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x3 18446744073709552000+0x33 stale _x184
+        values: _x38 18446744073709552000+0x14 18446744073709550000+0x26 stale _x140
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x3 1+0x33 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x220
+        values: 18446744073709552000+0x220
+      - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="cable"}'
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 20 stale _x34 20+0x167 stale _x16
+        values: 20+0x26 _ 20+0x8 stale _x42 20+0x125 stale _x14
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 256 stale _x34 256+0x167 stale _x16
+        values: 256+0x26 _ 256+0x8 stale _x42 256+0x125 stale _x14
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 18446744073709552000 stale _x34 18446744073709552000+0x167 stale _x16
+        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 1 stale _x34 1+0x167 stale _x16
+        values: 1+0x26 _ 1+0x8 stale _x42 1+0x125 stale _x14
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="cable"}'
+        values: _x38 18446744073709552000+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x3 20+0x33 stale _x184
+        values: _x38 20+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x3 18446744073709552000+0x33 stale _x184
+        values: _x38 18446744073709552000+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x3 256+0x33 stale _x184
+        values: _x38 256+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x3 18446744073709552000+0x33 stale _x184
+        values: _x38 18446744073709552000+0x41 stale _x140
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x3 1+0x33 stale _x184
+        values: _x38 1+0x41 stale _x140
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x111 1253 2881 4705 5962 6913 7014 7113 7215 7331 7453 7569 7697 7815 7932 8054 8177 8308 8406 8406+0x83 stale _x7
+        values: 0+0x115 495 1304 1978 2598 3025 3175 3274 3377 3490 3611 3728 3848 3969 4088 4205 4332 4458 4592 4630+0x77 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x91 287 287 1099 2067 3389 4963 6462 7996 11465 11909 13865 15998 18371 20852 23449 26257 31437 34342 37336 40337 41196 41308 41308+0x99 stale _x7
+        values: 0+0x95 296 931 1657 2581 3537 4513 5483 6582 7704 8858 10075 11261 12501 13719 14925 16172 17457 18702 19968 21253 21253+0x95 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: 0+0x221
+        values: 0+0x220
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x78 3 6 6+0x130 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x213 stale _x7
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x76 2+0x60 6 38 68 127 191 247 312 393 461 512 548 580 613 635 649 661 692 722 746 783 816 844 855 863 863+0x4 864 866 875+0x6 _ 875+0x35 stale _x8
+        values: 0 0 11+0x76 13+0x66 44 74 135 191 253 313 395 459 517 556 584 616 649 662 678 707 729 765 788 816 850 868 873+0x5 878+0x37 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x175 _ 0+0x35 stale _x8
+        values: 0+0x211 stale _x8
       - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x221
+        values: 1+0x220
       - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.2.0"}'
-        values: _ 1+0x220
+        values: 1+0x220
       - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.2.0"}'
-        values: 1+0x213 stale _x7
+        values: 1+0x211 stale _x8
       - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.2.0"}'
-        values: 1+0x175 _ 1+0x35 stale _x8
+        values: 1+0x211 stale _x8
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.0"}'
-        values: 1 1 _ 1+0x25 stale _x177 1+0x14
+        values: 1+0x26 stale _x178 1+0x14
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.1"}'
-        values: _x29 1+0x175 stale _x16
+        values: _x27 1+0x9 stale _ 1+0x166 stale _x14
       - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.2.0"}'
-        values: 1+0x36 stale _ 1+0x140 stale _x26 1+0x14
+        values: 1+0x180 stale _x24 1+0x14
       - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x194 stale _x10 1+0x14
+        values: 1+0x196 stale _x9 1+0x13
