@@ -5,6 +5,7 @@ use super::restore::restore_with;
 use crate::machine::{Command, Outcome, RestoreOptions};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::SessionBatch;
+use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, Prefix};
 use leasehold_proto::v1::ChangeKind::{self, Declined, Ended, Expired, Leased, Released, Renewed};
 use leasehold_proto::v1::{self, HookEventType, HookSettings};
@@ -99,7 +100,11 @@ fn reserve_and_renew(fx: &mut Fixture, a: Epoch, at: Prefix) -> SessionBatch {
     fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
     fx.acknowledge(a);
     let (mut batch, base_version) = (fx.batch(a), fx.machine.reservation(at).unwrap().since);
-    batch.fixed.push(LeaseUpdate { base_version, ..fx.update(UpdateKind::Promise, at, 1) });
+    batch.fixed.push(LeaseUpdate {
+        base_version,
+        ack_until: ClusterTime::ZERO,
+        ..fx.update(UpdateKind::Promise, at, 1)
+    });
     batch
 }
 
