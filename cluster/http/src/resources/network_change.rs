@@ -221,6 +221,9 @@ async fn attempt(
     draft: Draft,
 ) -> Result<Option<NetworkChange>, Problem> {
     let (access, Draft { file, mut source, note, edit }) = (&call.access, draft);
+    if let Some(edit) = &edit {
+        check_existence(call, &format!("link `{}`", call.path()), edit.existed)?;
+    }
     let base = edit.as_ref().map(|edit| &edit.base);
     let files = (query.dry_run && edit.is_some()).then(|| NetworkFile::list(source.clone()));
     let mut warnings = Vec::new();
@@ -243,9 +246,8 @@ async fn attempt(
             return Ok(None);
         }
     }
-    match &edit {
-        Some(edit) => check_existence(call, &format!("link `{}`", call.path()), edit.existed)?,
-        None => check_existence(call, "the network", plan.based_on > 0)?,
+    if edit.is_none() {
+        check_existence(call, "the network", plan.based_on > 0)?;
     }
     warnings.extend(plan.warnings.iter().cloned());
     warnings.extend(plan.file_warnings.iter().take(PROBLEMS_MAX).map(ToString::to_string));
