@@ -24,6 +24,12 @@ const MISPARSED: [u16; 7] = [
 const IAS: [u16; 3] = [opt::IA_NA, opt::IA_TA, opt::IA_PD];
 const LEASES: [u16; 2] = [opt::IA_ADDR, opt::IA_PREFIX];
 
+/// Whether to check the response with this sequence number. Checking all of a long run would slow the generator. The
+/// interval is prime, so that it does not always fall on one message type.
+pub(crate) fn is_sampled(response: u64) -> bool {
+    response <= 10_000 || response.is_multiple_of(61)
+}
+
 /// Whether dhcproto decodes the same message. Returns `true` for skipped messages.
 pub(crate) fn agrees(bytes: &[u8], message: &ServerMessage<'_>) -> bool {
     if !is_comparable(message) {

@@ -1,11 +1,7 @@
 //! Client messages and DUIDs for the load generator (RFC 9915 §11.3, §18.2, §21).
 
-use dhcproto::v6::{
-    self, DhcpOption, DhcpOptions, IAAddr, IANA, IAPD, IAPrefix, MessageType, ORO, OptionCode,
-};
-use dhcproto::{Encodable, Encoder};
 use leasehold_frontend_core::codec::encode::{EncodeError, Writer};
-use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::ia::{IaKind, LeaseTimes, Timers};
 use leasehold_frontend_core::codec::message::{MessageKind, TransactionId};
 use leasehold_frontend_core::codec::wire::opt;
 use leasehold_proto::types::Prefix;
@@ -49,10 +45,10 @@ impl ClientDuid {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OutgoingIa<'a> {
+pub(crate) struct OutgoingIa<L> {
     pub(crate) kind: IaKind,
     pub(crate) iaid: u32,
-    pub(crate) leases: &'a [Prefix],
+    pub(crate) leases: L,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -65,63 +61,87 @@ pub(crate) struct Message<'a> {
     pub(crate) rapid_commit: bool,
 }
 
-/// Writes a message with dhcproto, so that our servers are tested with another implementation's encoding.
-pub(crate) fn write<'a>(
+/// Writes a message. All times in it are 0, so the server chooses them.
+pub(crate) fn write<L: IntoIterator<Item = Prefix>>(
     out: &mut Writer<'_>,
     message: &Message<'_>,
-    ias: impl Iterator<Item = OutgoingIa<'a>>,
+    ias: impl IntoIterator<Item = OutgoingIa<L>>,
 ) -> Result<(), EncodeError> {
-    let mut options = vec![
-        DhcpOption::ClientId(message.client.as_bytes().to_vec()),
-        // In hundredths of a second, although dhcproto's documentation says milliseconds.
-        DhcpOption::ElapsedTime(message.elapsed_centisecs),
-    ];
-    options.extend(message.server.map(|server| DhcpOption::ServerId(server.to_vec())));
+    out.message(message.kind.to_wire(), message.transaction)?;
+    out.option(opt::CLIENT_ID, message.client.as_bytes())?;
+    if let Some(server) = message.server {
+        out.option(opt::SERVER_ID, server)?;
+    }
+    let times = LeaseTimes { preferred_secs: 0, valid_secs: 0 };
+    for ia in ias {
+        out.begin_ia(ia.kind, ia.iaid, Timers { t1_secs: 0, t2_secs: 0 })?;
+        for lease in ia.leases {
+            match ia.kind {
+                IaKind::Na => out.ia_address(lease.bits(), times)?,
+                IaKind::Pd => out.ia_prefix(lease.bits(), lease.len_bits(), times)?,
+            }
+        }
+        out.end_option()?;
+    }
     let requested: &[u16] = match message.kind {
         MessageKind::Solicit | MessageKind::Request => &[opt::DNS_SERVERS, opt::DOMAIN_LIST, opt::SOL_MAX_RT],
         MessageKind::Renew | MessageKind::Rebind => &[opt::DNS_SERVERS, opt::DOMAIN_LIST],
         _ => &[],
     };
     if !requested.is_empty() {
-        options
-            .push(DhcpOption::ORO(ORO { opts: requested.iter().copied().map(OptionCode::from).collect() }));
+        out.code_list(opt::ORO, requested)?;
     }
-    options.extend(message.rapid_commit.then_some(DhcpOption::RapidCommit));
-    options.extend(ias.map(ia_option));
-    let kind = MessageType::from(message.kind.to_wire());
-    let mut written = v6::Message::new_with_id(kind, message.transaction.0);
-    written.set_opts(options.into_iter().collect());
-    let mut bytes = Vec::with_capacity(256);
-    let too_long = |_| EncodeError::MessageTooLong { limit_bytes: MESSAGE_LEN_MAX };
-    written.encode(&mut Encoder::new(&mut bytes)).map_err(too_long)?;
-    out.raw(&bytes)
-}
-
-/// Builds an IA option. All times are 0, so the server chooses them.
-fn ia_option(ia: OutgoingIa<'_>) -> DhcpOption {
-    let (id, t1, t2) = (ia.iaid, 0, 0);
-    let none = DhcpOptions::new;
-    let addresses = ia.leases.iter().map(|lease| {
-        DhcpOption::IAAddr(IAAddr { addr: lease.ip(), preferred_life: 0, valid_life: 0, opts: none() })
-    });
-    let prefixes = ia.leases.iter().map(|lease| {
-        DhcpOption::IAPrefix(IAPrefix {
-            preferred_lifetime: 0,
-            valid_lifetime: 0,
-            prefix_len: lease.len_bits(),
-            prefix_ip: lease.ip(),
-            opts: none(),
-        })
-    });
-    match ia.kind {
-        IaKind::Na => DhcpOption::IANA(IANA { id, t1, t2, opts: addresses.collect() }),
-        IaKind::Pd => DhcpOption::IAPD(IAPD { id, t1, t2, opts: prefixes.collect() }),
+    out.option_u16(opt::ELAPSED_TIME, message.elapsed_centisecs)?;
+    if message.rapid_commit {
+        out.option(opt::RAPID_COMMIT, &[])?;
     }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dhcproto::Decodable as _;
+    use dhcproto::v6::{self, DhcpOption, DhcpOptions, IAAddr, IANA, IAPD, IAPrefix, ORO};
+
+    /// Our servers share the codec, so they would not notice its mistakes.
+    #[test]
+    fn another_implementation_reads_the_same_message() {
+        let (client, prefix) = (ClientDuid::new(1, 2), "2001:db8:f00::/56".parse::<Prefix>().unwrap());
+        let message = Message {
+            kind: MessageKind::Renew,
+            transaction: TransactionId([1, 2, 3]),
+            client: &client,
+            server: Some(b"server"),
+            elapsed_centisecs: 300,
+            rapid_commit: true,
+        };
+        let ias = [(IaKind::Na, Prefix::address(7)), (IaKind::Pd, prefix)];
+        let ias = ias.map(|(kind, lease)| OutgoingIa { kind, iaid: 9, leases: [lease] });
+        let mut bytes = Vec::new();
+        write(&mut Writer::new(&mut bytes, MESSAGE_LEN_MAX), &message, ias).unwrap();
+
+        let (none, one) = (DhcpOptions::new, |option| DhcpOptions::from_iter([option]));
+        let address = IAAddr { addr: 7.into(), preferred_life: 0, valid_life: 0, opts: none() };
+        let prefix = IAPrefix {
+            preferred_lifetime: 0,
+            valid_lifetime: 0,
+            prefix_len: 56,
+            prefix_ip: prefix.ip(),
+            opts: none(),
+        };
+        let mut expected = v6::Message::new_with_id(v6::MessageType::Renew, [1, 2, 3]);
+        expected.set_opts(DhcpOptions::from_iter([
+            DhcpOption::ClientId(client.as_bytes().to_vec()),
+            DhcpOption::ServerId(b"server".to_vec()),
+            DhcpOption::IANA(IANA { id: 9, t1: 0, t2: 0, opts: one(DhcpOption::IAAddr(address)) }),
+            DhcpOption::IAPD(IAPD { id: 9, t1: 0, t2: 0, opts: one(DhcpOption::IAPrefix(prefix)) }),
+            DhcpOption::ORO(ORO { opts: vec![23.into(), 24.into()] }),
+            DhcpOption::ElapsedTime(300),
+            DhcpOption::RapidCommit,
+        ]));
+        assert_eq!(v6::Message::from_bytes(&bytes).unwrap(), expected);
+    }
 
     #[test]
     fn duid_identifies_client_only_within_its_run() {

@@ -66,9 +66,9 @@ impl Oracle {
             self.record_release(client, prefix);
             return None;
         }
-        let conflict = self.conflict(now, client, prefix);
         let until = valid.finite_secs().map_or(LocalTime::NEVER, |_| now + valid.as_duration());
-        self.held.insert(prefix, Assignment { client, until });
+        let replaced = self.held.insert(prefix, Assignment { client, until });
+        let conflict = self.conflict(now, client, prefix, replaced);
         self.lengths.insert(prefix.len_bits());
         self.sweep(now);
         conflict
@@ -87,8 +87,14 @@ impl Oracle {
         self.held.values().filter(|assignment| assignment.until > now).count()
     }
 
-    fn conflict(&self, now: LocalTime, client: ClientNumber, prefix: Prefix) -> Option<DuplicateAssignment> {
-        let containing = self.lengths.iter().take_while(|len| **len <= prefix.len_bits()).filter_map(|len| {
+    fn conflict(
+        &self,
+        now: LocalTime,
+        client: ClientNumber,
+        prefix: Prefix,
+        replaced: Option<Assignment>,
+    ) -> Option<DuplicateAssignment> {
+        let containing = self.lengths.iter().take_while(|len| **len < prefix.len_bits()).filter_map(|len| {
             let key = Prefix::containing(prefix.bits(), u32::from(*len)).ok()?;
             self.held.get_key_value(&key)
         });
@@ -98,6 +104,7 @@ impl Oracle {
         // Keys sort by first address, so the range also includes shorter prefixes that start there. All of them
         // overlap.
         containing
+            .chain(replaced.as_ref().map(|assignment| (&prefix, assignment)))
             .chain(inside.into_iter().flatten())
             .find(|(held, assignment)| {
                 assignment.client != client && assignment.until > now && held.overlaps(prefix)

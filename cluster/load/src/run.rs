@@ -25,7 +25,7 @@ use crate::stats::{Progress, ResponseCounts, Snapshot};
 const RECEIVE_BUFFER_LEN: usize = 256 << 20;
 
 /// How often [`Run::join`] checks whether the run has ended.
-const JOIN_POLL: std::time::Duration = std::time::Duration::from_millis(5);
+const JOIN_POLL: std::time::Duration = std::time::Duration::from_millis(25);
 
 /// An error that prevents or aborts a run.
 #[derive(Debug, thiserror::Error)]

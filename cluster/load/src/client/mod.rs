@@ -15,6 +15,7 @@ use leasehold_frontend_core::codec::ia::IaKind;
 use leasehold_frontend_core::codec::message::{MessageKind, TransactionId};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
+use smallvec::SmallVec;
 
 use crate::message::{ClientDuid, Message, OutgoingIa, write};
 use crate::retransmit::{REBIND, RELEASE, RENEW, REQUEST, Rand, Retransmission, SOLICIT, Schedule};
@@ -136,7 +137,7 @@ pub enum ResponseOutcome {
 #[derive(Clone, Debug)]
 struct Association {
     kind: IaKind,
-    leases: Vec<HeldLease>,
+    leases: SmallVec<[HeldLease; 1]>,
 }
 
 /// A client. It has the same IAID for IA_NA and IA_PD, which is allowed, since their number spaces are separate.
@@ -152,8 +153,8 @@ pub struct Client {
     /// Retransmission state of the outstanding message. `None` until its first transmission.
     retry: Option<Retransmission>,
     waiting_since: LocalTime,
-    server: Vec<u8>,
-    associations: Vec<Association>,
+    server: SmallVec<[u8; 24]>,
+    associations: SmallVec<[Association; 1]>,
     t2_at: LocalTime,
     random: u64,
 }
@@ -166,7 +167,7 @@ impl Client {
         let associations = kinds
             .into_iter()
             .filter(|(enabled, _)| *enabled)
-            .map(|(_, kind)| Association { kind, leases: Vec::new() })
+            .map(|(_, kind)| Association { kind, leases: SmallVec::new() })
             .collect();
         Self {
             duid,
@@ -177,7 +178,7 @@ impl Client {
             answered_transaction: None,
             retry: None,
             waiting_since: LocalTime::ZERO,
-            server: Vec::new(),
+            server: SmallVec::new(),
             associations,
             t2_at: LocalTime::NEVER,
             random: seed,
@@ -383,21 +384,12 @@ impl Client {
             elapsed_centisecs: self.retry.map_or(0, |retry| retry.elapsed_centisecs(now)),
             rapid_commit: self.phase == Phase::Soliciting && behaviour.rapid_commit,
         };
-        let mut prefixes = Vec::new();
-        let ranges: Vec<_> = self
-            .associations
-            .iter()
-            .filter(|ia| self.phase != Phase::Releasing || !ia.leases.is_empty())
-            .map(|ia| {
-                let start = prefixes.len();
-                prefixes.extend(ia.leases.iter().map(|lease| lease.prefix));
-                (ia.kind, start..prefixes.len())
-            })
-            .collect();
-        let ias = ranges.into_iter().map(|(kind, range)| OutgoingIa {
-            kind,
+        let ias =
+            self.associations.iter().filter(|ia| self.phase != Phase::Releasing || !ia.leases.is_empty());
+        let ias = ias.map(|ia| OutgoingIa {
+            kind: ia.kind,
             iaid: self.iaid,
-            leases: &prefixes[range],
+            leases: ia.leases.iter().map(|lease| lease.prefix),
         });
         write(out, &message, ias)
     }

@@ -13,6 +13,7 @@ use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::lifetimes::t1_t2;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::Prefix;
+use smallvec::SmallVec;
 
 use super::{Behaviour, Client, HeldLease, Phase, ResponseOutcome};
 use crate::retransmit::Retransmission;
@@ -78,7 +79,7 @@ impl Client {
         }
         let server = message.server_id.ok_or(Fault::ServerId)?;
         let to_one_server = matches!(self.phase, Phase::Requesting | Phase::Renewing | Phase::Releasing);
-        if to_one_server && server != self.server {
+        if to_one_server && server != self.server.as_slice() {
             return Err(Fault::ServerId);
         }
         let latency = now.saturating_since(retry.first_at());
@@ -119,18 +120,18 @@ impl Client {
         &self,
         message: &ServerMessage<'_>,
         promises: &mut Vec<ReceivedLease>,
-    ) -> Result<Vec<IaVerdict>, Fault> {
+    ) -> Result<SmallVec<[IaVerdict; 2]>, Fault> {
         let is_ours =
             |kind: IaKind, iaid: u32| iaid == self.iaid && self.associations.iter().any(|ia| ia.kind == kind);
         if message.ias.iter().any(|ia| !is_ours(ia.kind, ia.iaid)) {
             return Err(Fault::IaUnrequested);
         }
         let extends = matches!(self.phase, Phase::Renewing | Phase::Rebinding);
-        let mut verdicts = Vec::with_capacity(self.associations.len());
+        let mut verdicts = SmallVec::new();
         for ia in &self.associations {
             let received = only_ia(message, ia.kind, self.iaid)?;
-            let held: Vec<Prefix> =
-                if extends { ia.leases.iter().map(|lease| lease.prefix).collect() } else { Vec::new() };
+            let held: SmallVec<[Prefix; 2]> =
+                if extends { ia.leases.iter().map(|lease| lease.prefix).collect() } else { SmallVec::new() };
             verdicts.push(check_ia(received, &held, !extends || held.is_empty(), promises)?);
         }
         Ok(verdicts)
@@ -169,8 +170,8 @@ impl Client {
             return self.handle_refusal(now, false, first_refusal(verdicts));
         }
         self.mark_answered();
-        let held_before: Vec<Prefix> =
-            if extends { self.leases().map(|(_, lease)| lease.prefix).collect() } else { Vec::new() };
+        let held_before: SmallVec<[Prefix; 2]> =
+            if extends { self.leases().map(|(_, lease)| lease.prefix).collect() } else { SmallVec::new() };
         for ia in &mut self.associations {
             ia.leases.clear();
             let is_kind = |promise: &&ReceivedLease| promise.prefix.is_address() == (ia.kind == IaKind::Na);

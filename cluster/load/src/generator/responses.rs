@@ -38,7 +38,7 @@ impl Generator {
         if !unwrapped.header_matches || unwrapped.client.is_some_and(|client| client != number) {
             return self.record_fault(number, Fault::RelayHeader);
         }
-        if !cross_check::agrees(unwrapped.payload, &message) {
+        if cross_check::is_sampled(self.stats.received) && !cross_check::agrees(unwrapped.payload, &message) {
             return self.record_fault(number, Fault::DecoderMismatch);
         }
         let mut promises = std::mem::take(&mut self.promises);
