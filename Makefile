@@ -117,8 +117,9 @@ test-first-release: test-binaries ## upgrade a running cluster from the first re
 ##@ Measurements for docs/design/performance.md (root)
 
 # The benchmark driver only starts other programs, so it is not optimised.
-bench: build ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)
+bench: ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)
 	@$(SETUP) bench
+	@scripts/build/rocksdb.sh release >/dev/null
 	cargo build --release --locked --bins --features bench --config profile.release.package.leasehold-tests.opt-level=0
 	"$(CARGO_TARGET_DIR)/release/peers" $(BENCH_ARGS)
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Measures the cost of the lease history and of a backup, in a private network namespace. Needs root, curl and jq.
+# Measures the cost of the lease history and of a restore, in a private network namespace. Needs root, curl and jq.
 # Usage: scripts/bench/operations.sh PROGRAM history [CLIENTS] [ROUNDS]
 #          one node records CLIENTS (500000) x 2 leases x ROUNDS (10) changes: disk usage and query time
 #        scripts/bench/operations.sh PROGRAM backup [CLIENTS]
-#          three nodes: a renewal with and without the history; a backup of CLIENTS (500000) x 2 leases under load; its restore
+#          three nodes: restoring a backup of CLIENTS (500000) x 2 leases
 set -euo pipefail
 [ $# -ge 2 ] || { sed -n '2,6s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 if [ -z "${BENCH_INSIDE:-}" ]; then BENCH_INSIDE=yes exec unshare --net "$0" "$(realpath "$1")" "${@:2}"; fi
@@ -18,7 +18,6 @@ admin() { "$leasehold" admin -c admin.toml "$@"; }
 load() { "$leasehold" load --relay --server '[::1]:547' --output json "$@"; }
 median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 seconds() { local started=$EPOCHREALTIME; "$@" >/dev/null; awk "BEGIN { print $EPOCHREALTIME - $started }"; }
-ticks() { awk '{ print $14 + $15 }' "/proc/${pid[$1]}/stat"; }
 await() {
     for _ in {1..3000}; do "$@" >/dev/null 2>&1 && return; sleep 0.25; done
     echo "timed out waiting for: $*" >&2
@@ -37,7 +36,7 @@ start_frontend() {
     pid[frontend]=$!
 }
 
-start_site() { # the nodes; only the last one keeps a history
+start_site() { # the nodes
     local hosts=() node
     for node; do hosts+=(--store "127.0.0.$node"); done
     "$leasehold" init --dir . --prefix 2001:db8:1::/64 --delegate 2001:db8:f000::/36 --frontend 127.0.0.1 "${hosts[@]}" >/dev/null
@@ -45,7 +44,6 @@ start_site() { # the nodes; only the last one keeps a history
     sed -i '/^\[log\]/,+1d; /^status_socket/d; s|/var/lib/leasehold-frontend/||' machines/*/frontend.toml
     for node; do
         sed -i "s|\[::\]|127.0.0.$node|" "machines/127.0.0.$node/store.toml"
-        [ "$node" = "${*: -1}" ] || sed -i '/^\[history\]/,+1d' "machines/127.0.0.$node/store.toml"
         start "$node"
     done
     await status '.incarnation == 1'
@@ -82,29 +80,10 @@ history() {
 }
 
 backup() {
-    local number without with
+    local number
     start_site 1 2 3
-    status '.leader == "store-1"' >/dev/null || { echo "another node leads: run this again" >&2; exit 1; }
-    round 1 50000
-    for number in 2 3 4 5 6; do
-        without=$(ticks 2) with=$(ticks 3)
-        round "$number" 50000
-        # 100,000 renewals, and ticks of 10 ms.
-        echo "$(($(ticks 2) - without)) $(($(ticks 3) - with))"
-    done | awk '{ print $1 / 10, $2 / 10, $2 / $1 }' >costs
-    echo "a follower's CPU for a renewal: $(cut -d' ' -f1 costs | median) us without a history," \
-        "$(cut -d' ' -f2 costs | median) us with it; ratio $(cut -d' ' -f3 costs | median)"
-
     round 1 "$clients"
-    local steady=(--link-address 2001:db8:1::1 --rate 2000/s --duration 20s --clients 40000)
-    local shown='"\(.exchanges) exchanges, \(.datagrams_sent - .datagrams_received) packets unanswered, longest wait \(.longest_waits.new_lease_ms) ms"'
-    echo "without a backup: $(load "${steady[@]}" --seed 2 | jq -r "$shown")"
-    load "${steady[@]}" --seed 3 >during &
-    pid[load]=$!
-    sleep 2
-    echo "backup: $(seconds admin backup site.backup) s"
-    wait "${pid[load]}"
-    echo "with it: $(jq -r "$shown" during)"
+    admin backup site.backup
     admin backup --check site.backup
 
     kill -9 "${pid[1]}" "${pid[2]}" "${pid[3]}" "${pid[frontend]}"

@@ -3,13 +3,14 @@
 use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use leasehold_tests::cluster::binary;
 use leasehold_tests::debian;
-use leasehold_tests::interop::{Deployment, Setup};
+use leasehold_tests::disasters::Stores as _;
+use leasehold_tests::interop::{Deployment, ExtraConfig, Setup};
 use leasehold_tests::migration::database::Database;
 use leasehold_tests::netns::{Lab, Node, Proc, Side, wait_until};
 
@@ -19,6 +20,12 @@ use crate::kea;
 /// Enough for a restart with ten million leases.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 
+/// The optional sections that `leasehold init` writes.
+pub(crate) const HISTORY: &str = "[history]\nkeep = \"90d\"\n";
+const HTTP: &str = "[http]\nlisten = \"[::1]:8547\"\n";
+const METRICS: &str = "[metrics]\nlisten = \"[::1]:9547\"\n";
+
+/// The default limits would refuse the load: its clients renew many times a second, and share one link.
 const NETWORK: &str = r#"
 [limits]
 messages_per_client = "unlimited"
@@ -140,20 +147,51 @@ impl Contestant {
             if self == Self::LeaseholdPair { "secondary = \"fe-b\"\nbuckets = \"hot-standby\"" } else { "" };
         let network = Some(NETWORK.replace("POOL", pool).replace("PARTNER", partner));
         let program = program.map(Path::to_owned);
-        Setup { network, frontends: self.sides(), program, ..Setup::default() }
+        let extra = ExtraConfig {
+            store: [HISTORY, HTTP, METRICS].concat(),
+            frontend: METRICS.into(),
+            ..ExtraConfig::default()
+        };
+        Setup { network, extra, frontends: self.sides(), program, ..Setup::default() }
     }
 }
 
 impl RunningServer<'_> {
     /// Waits until the store has committed all leases, so that this work is included in the measurement.
     pub(crate) fn settle(&self) -> Result<()> {
-        let Some(cluster) = &self.cluster else { return Ok(()) };
-        wait_until(
-            "the store to have all leases",
-            TIMEOUT,
-            || Ok((unreported(cluster)? == 0.0).then_some(())),
-        )
+        self.cluster.as_ref().map_or(Ok(()), settle)
     }
+}
+
+/// Waits until the store has committed all leases.
+pub(crate) fn settle(cluster: &Deployment<'_>) -> Result<()> {
+    wait_until("the store to have all leases", TIMEOUT, || Ok((unreported(cluster)? == 0.0).then_some(())))
+}
+
+/// The store nodes that do not lead.
+pub(crate) fn followers(cluster: &Deployment<'_>) -> Result<[Node; 2]> {
+    let leader = cluster.leader()?;
+    let mut nodes = [1, 2, 3].map(Node::Store);
+    nodes.sort_by_key(|node| *node == leader);
+    Ok([nodes[0], nodes[1]])
+}
+
+/// Kills the store nodes and the first frontend, starts them again, and returns the time at which it started them.
+pub(crate) fn restart_all(cluster: &mut Deployment<'_>) -> Result<Instant> {
+    let all = || Deployment::nodes().filter(|node| *node != Node::Frontend(Side::B));
+    all().try_for_each(|node| cluster.kill_node(node))?;
+    let started = Instant::now();
+    all().try_for_each(|node| cluster.run(node))?;
+    Ok(started)
+}
+
+/// Runs an admin command that may take minutes, and returns its duration in seconds.
+pub(crate) fn time_admin(cluster: &Deployment<'_>, arguments: &[&str]) -> Result<f64> {
+    let started = Instant::now();
+    let output =
+        cluster.command().current_dir(cluster.dir()).args(arguments).args(["-c", "admin.toml"]).output()?;
+    ensure!(output.status.success(), "{arguments:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(started.elapsed().as_secs_f64())
 }
 
 /// The number of unreported updates, according to the frontends' last heartbeats.

@@ -10,7 +10,6 @@ use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use nix::sys::signal::Signal;
@@ -19,6 +18,7 @@ use nix::sys::time::TimeSpec;
 
 use crate::Options;
 use crate::contestant::{Contestant, TIMEOUT};
+use crate::messages::solicit;
 use crate::metrics::Metrics;
 use crate::rates::in_lab;
 
@@ -91,21 +91,4 @@ fn arrival(socket: &UdpSocket) -> Option<Duration> {
         ControlMessageOwned::ScmTimestampns(at) => Some(at.into()),
         _ => None,
     })
-}
-
-/// A relayed Solicit for an address.
-fn solicit(link_address: Ipv6Addr, client: u32) -> Vec<u8> {
-    let option = |code: u16, data: &[u8]| {
-        [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes(), data].concat()
-    };
-    let number = client.to_be_bytes();
-    let message = [
-        [&[msg::SOLICIT], &number[1..]].concat(),
-        option(opt::CLIENT_ID, &[&[0, 3, 0, 1, 2, 0], &number[..]].concat()),
-        option(opt::ELAPSED_TIME, &[0; 2]),
-        option(opt::IA_NA, &[0; 12]),
-    ];
-    let peer = Ipv6Addr::from_bits(0xfe80 << 112 | u128::from(client + 1));
-    let relayed = option(opt::RELAY_MESSAGE, &message.concat());
-    [&[msg::RELAY_FORWARD, 0], &link_address.octets()[..], &peer.octets(), &relayed].concat()
 }

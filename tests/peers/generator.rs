@@ -5,7 +5,7 @@ use std::net::SocketAddrV6;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold_load::{Plan, Run, Target};
+use leasehold_load::{Outcome, Plan, Run, Target};
 use leasehold_tests::cluster::binary;
 use leasehold_tests::debian;
 use leasehold_tests::interop::load_report;
@@ -66,7 +66,7 @@ impl Generator<'_> {
     }
 
     /// Runs `leasehold load` with extra arguments and returns its report. Fails on any incorrect response.
-    pub(crate) fn load(&self, arguments: &str) -> Result<Value> {
+    fn load(&self, arguments: &str) -> Result<Value> {
         let servers: Vec<String> = self.servers().iter().map(|server| format!("--server {server}")).collect();
         let link = self.lab.relay_link_address();
         let target = match self.is_relay {
@@ -108,23 +108,44 @@ impl Generator<'_> {
         })
     }
 
+    /// A plan for relayed clients that runs until it is stopped.
+    pub(crate) fn plan(&self, clients: u32, seed: u64) -> Plan {
+        Plan {
+            seed,
+            duration: 10 * TIMEOUT,
+            ..Plan::relayed(self.servers(), self.lab.relay_link_address(), clients)
+        }
+    }
+
+    pub(crate) fn start(&self, plan: Plan) -> Result<Run> {
+        Ok(self.lab.inside(Node::Relay, || Run::start(plan))??)
+    }
+
+    /// Runs a plan until its clients have received this many Replies.
+    pub(crate) fn run_until(&self, plan: Plan, replies: u32) -> Result<Outcome> {
+        let run = self.start(plan)?;
+        wait_until("the clients to be served", 10 * TIMEOUT, || {
+            let counts = run.snapshot();
+            Ok((counts.leases_given + counts.renewals_answered >= replies.into()).then_some(()))
+        })?;
+        finish(run)
+    }
+
     /// Returns the time at which a new client first gets a lease. A client starts every few milliseconds, so that
     /// retransmission backoff does not affect the result.
     pub(crate) fn first_lease(&self, seed: u64) -> Result<Instant> {
         let mut plan = Plan {
             rate_per_sec: Some(200.0),
             in_flight: None,
-            duration: TIMEOUT,
             grace: Duration::ZERO,
-            seed,
-            ..Plan::relayed(self.servers(), self.lab.relay_link_address(), 60_000)
+            ..self.plan(60_000, seed)
         };
         if !self.is_relay {
             let interface_index =
                 self.lab.inside(Node::Relay, || nix::net::if_::if_nametoindex(INTERFACE))??;
             plan.target = Target::Direct { interface_index };
         }
-        let run = self.lab.inside(Node::Relay, || Run::start(plan))??;
+        let run = self.start(plan)?;
         let served =
             wait_until("a lease", TIMEOUT, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
         run.finish_early();
@@ -147,4 +168,12 @@ impl Generator<'_> {
             output.lines().find_map(|line| line.strip_prefix("Rate: ")?.split(' ').next()?.parse().ok());
         rate.with_context(|| format!("perfdhcp printed no rate: {output}"))
     }
+}
+
+/// Stops a run. Fails on any incorrect response.
+pub(crate) fn finish(run: Run) -> Result<Outcome> {
+    run.finish_early();
+    let outcome = run.join()?;
+    ensure!(outcome.report.passed, "the load run failed: {}", outcome.report);
+    Ok(outcome)
 }

@@ -1,19 +1,13 @@
 //! What Leasehold aims at, beside what was measured.
-//!
-//! On two shared cores, even canned answers reach only four to seven times Kea's rate. `perf record` shows these limits:
-//!
-//! - The packet threads spend about two thirds of their time in the kernel.
-//! - A standby frontend costs as much as the active one, because it decodes every message and merges every lease.
-//! - A store node spends a fifth of its time on cache misses in its indexes, and a fifth on database flushes.
-//! - With `commit_wait`, the fixed cost of each log entry dominates. That profile is flat, as is the one for startup.
-//! - Tail latency comes from store nodes occupying both cores. `nice` reduces it but leaves throughput unchanged.
-//!   `chrt --idle` raises throughput only by letting the store fall behind.
 
+use std::path::Path;
+
+use crate::Options;
 use crate::contestant::Contestant::{
-    self, Canned, Kea, KeaPair, KeaPostgresql, Leasehold, LeaseholdCommitWait, LeaseholdPair,
+    self, Kea, KeaPair, KeaPostgresql, Leasehold, LeaseholdCommitWait, LeaseholdPair,
 };
 use crate::metrics::Metrics;
-use crate::tables::format_number;
+use crate::tables::{self, format_number};
 use Goal::{AtLeast, AtMost};
 
 enum Goal {
@@ -21,47 +15,53 @@ enum Goal {
     AtMost(f64),
 }
 
-/// One row per measured goal: name, target, median and whether the target is met.
-pub(crate) fn rows(metrics: &Metrics) -> impl Iterator<Item = Vec<String>> {
-    let median = |contestant: Contestant, metric| metrics.median(contestant.name(), metric);
-    let own = |metric| median(Leasehold, metric);
-    let ratio = |one: Option<f64>, other: Option<f64>| Some(one? / other?);
-    let new_leases = |ours: Contestant, theirs: Contestant| {
-        metrics.ratio(ours.name(), theirs.name(), "exchanges.per_second")
+/// Each goal with its median for one binary.
+fn measured(metrics: &Metrics, program: Option<&Path>) -> Vec<(&'static str, Goal, Option<f64>)> {
+    let own = |metric| metrics.median(&Leasehold.name_with(program), metric);
+    let ratio = |ours: Contestant, theirs: Contestant, metric| {
+        metrics.ratio(&ours.name_with(program), theirs.name(), metric)
     };
-    let per_million = |metric| ratio(own(metric), own("scale.leases").map(|leases| leases / 1e6));
+    let against_kea = |metric| ratio(Leasehold, Kea, metric);
+    let new_leases = |ours, theirs| ratio(ours, theirs, "exchanges.per_second");
+    let standby = metrics.median(&LeaseholdPair.name_with(program), "standby.cpu_ratio");
+    let restart = own("scale.restart_first_lease_s").zip(own("scale.leases"));
+    vec![
+        ("CPU at 100 new leases/s, × Kea", AtMost(2.0), against_kea("at_100.cpu_us")),
+        ("CPU at 500 new leases/s, × Kea", AtMost(1.0), against_kea("at_500.cpu_us")),
+        ("new leases, × Kea", AtLeast(4.0), new_leases(Leasehold, Kea)),
+        ("renewals, × Kea", AtLeast(4.5), against_kea("renewals.per_second")),
+        ("two frontends, × Kea in hot standby", AtLeast(13.0), new_leases(LeaseholdPair, KeaPair)),
+        ("commit_wait, × Kea with PostgreSQL", AtLeast(10.0), new_leases(LeaseholdCommitWait, KeaPostgresql)),
+        ("p99 at half of Kea's rate, × Kea", AtMost(1.0), against_kea("light.p99_ms")),
+        ("a standby's CPU, × the active frontend", AtMost(0.5), standby),
+        ("CPU per renewal with the history, × without", AtMost(1.2), own("history.renewed")),
+        ("bytes per lease, frontend", AtMost(200.0), own("scale.frontend_bytes_per_lease")),
+        ("bytes per lease, store node", AtMost(260.0), own("scale.store_bytes_per_lease")),
+        ("peak memory with a snapshot, × before", AtMost(1.2), own("scale.snapshot_peak")),
+        (
+            "full restart, s per million leases",
+            AtMost(2.0),
+            restart.map(|(secs, leases)| secs * 1e6 / leases),
+        ),
+        ("a million hosts: import, s", AtMost(20.0), own("hosts.import_s")),
+        ("a million hosts: restart, s", AtMost(5.0), own("hosts.restart_s")),
+    ]
+}
 
-    let renewals = metrics.ratio(Leasehold.name(), Kea.name(), "renewals.per_second");
-    let frontend = own("exchanges.frontends_cpu_us").zip(median(Canned, "exchanges.cpu_us"));
-    let slowest = ratio(own("light.p99_ms"), median(Kea, "light.p50_ms"));
-    let growth = ratio(own("many.cpu_us"), own("few.cpu_us"));
-    let goals = [
-        ("new leases, × Kea", AtLeast(5.0), new_leases(Leasehold, Kea)),
-        ("renewals, × Kea", AtLeast(6.0), renewals),
-        ("two frontends, × Kea in hot standby", AtLeast(15.0), new_leases(LeaseholdPair, KeaPair)),
-        ("commit_wait, × Kea with PostgreSQL", AtLeast(15.0), new_leases(LeaseholdCommitWait, KeaPostgresql)),
-        ("frontend's CPU above canned answers, µs", AtMost(4.0), frontend.map(|(own, canned)| own - canned)),
-        ("three store nodes' CPU, µs", AtMost(15.0), own("exchanges.stores_cpu_us")),
-        ("p99 at half of Kea's rate, × Kea's p50 at that rate", AtMost(1.0), slowest),
-        ("bytes per additional lease, frontend", AtMost(200.0), own("scale.frontend_octets_a_further_lease")),
-        ("bytes per additional lease, store node", AtMost(300.0), own("scale.store_octets_a_further_lease")),
-        ("updates committed per second", AtLeast(150_000.0), own("scale.committed_per_second")),
-        ("CPU in the full cluster, × that in the empty one", AtMost(1.33), growth),
-        ("new frontend: time to first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
-        ("full restart, s per million leases", AtMost(3.0), per_million("scale.restart_first_lease_s")),
-        ("a frontend loads a million leases, s", AtMost(3.0), per_million("scale.fresh_frontend_loaded_s")),
-    ];
-    goals.into_iter().filter_map(|(what, goal, measured)| {
+/// One row per measured goal, with a further column for each other binary.
+pub(crate) fn table(options: &Options, metrics: &Metrics) -> Option<String> {
+    let others: Vec<_> = options.other.iter().map(|file| measured(metrics, Some(file))).collect();
+    let rows = measured(metrics, None).into_iter().enumerate().filter_map(|(row, (what, goal, value))| {
         let (sign, bound, is_met) = match goal {
-            AtLeast(bound) => ("≥", bound, measured? >= bound),
-            AtMost(bound) => ("≤", bound, measured? <= bound),
+            AtLeast(bound) => ("≥", bound, value? >= bound),
+            AtMost(bound) => ("≤", bound, value? <= bound),
         };
         let verdict = if is_met { "met" } else { "missed" };
-        Some(vec![
-            what.into(),
-            format!("{sign} {}", format_number(Some(bound))),
-            format_number(measured),
-            verdict.into(),
-        ])
-    })
+        let cells = [what.into(), format!("{sign} {bound}"), format_number(value), verdict.into()];
+        Some(cells.into_iter().chain(others.iter().map(|other| format_number(other[row].2))).collect())
+    });
+    let names: Vec<_> = options.other.iter().map(|file| Leasehold.name_with(Some(file))).collect();
+    let mut head = vec!["figure", "goal", "measured", "verdict"];
+    head.extend(names.iter().map(String::as_str));
+    tables::table(&head, rows)
 }

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::ValueEnum as _;
-use leasehold_tests::netns::Lab;
+use leasehold_load::cpu::cpu_time;
+use leasehold_tests::netns::{Lab, Node, Side};
 
 use crate::Options;
 use crate::contestant::Contestant;
@@ -13,6 +14,9 @@ use crate::metrics::Metrics;
 
 /// Concurrent exchanges.
 pub(crate) const IN_FLIGHT: u32 = 32;
+
+/// New leases per second at a typical site.
+const EVERYDAY_RATES: [u32; 2] = [100, 500];
 
 pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     let mut chosen = Contestant::value_variants().to_vec();
@@ -45,14 +49,25 @@ fn run_round(
     metrics: &mut Metrics,
 ) -> Result<()> {
     let name = &contestant.name_with(program);
-    let server = contestant.start(lab, program)?;
+    let mut server = contestant.start(lab, program)?;
     let generator = contestant.generator(lab);
     generator.first_lease(1)?;
+    if matches!(contestant, Contestant::Leasehold | Contestant::Kea) {
+        for rate in EVERYDAY_RATES {
+            // Long enough to include the writes that store nodes defer.
+            let arguments = format!("--rate {rate}/s --duration 10s --clients {} --seed {rate}", rate * 11);
+            generator.measure(&server, "new_lease", &arguments)?.record(metrics, name, &format!("at_{rate}"));
+        }
+    }
     let full_load = format!("--in-flight {IN_FLIGHT} --duration {seconds}s");
 
     let arguments = format!("{full_load} --clients {} --seed 2", CLIENTS_PER_SECOND * seconds);
     let exchanges = generator.measure(&server, "new_lease", &arguments)?;
     exchanges.record(metrics, name, "exchanges");
+    if let Some(cluster) = server.cluster.as_mut().filter(|_| contestant == Contestant::LeaseholdPair) {
+        let mut cpu = |side| anyhow::Ok(cpu_time(cluster.process(Node::Frontend(side))?.pid())?.used);
+        metrics.record(name, "standby.cpu_ratio", cpu(Side::B)?.div_duration_f64(cpu(Side::A)?));
+    }
 
     // Enough clients that no lease is renewed twice within one batch to the store, which would favour Leasehold.
     // Scaled by the rate, since slow servers could not assign as many leases in time.

@@ -1,29 +1,29 @@
-//! Leasehold's CPU time, memory and recovery time with many leases.
+//! Leasehold's memory and recovery time with many leases.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 
-use crate::contestant::{Contestant, RunningServer, TIMEOUT, unreported};
-use crate::generator::{CLIENTS_PER_SECOND, Generator};
+use crate::contestant::{Contestant, RunningServer, TIMEOUT, restart_all, unreported};
+use crate::generator::Generator;
 use crate::metrics::Metrics;
-use crate::rates::{IN_FLIGHT, in_lab};
-use crate::{Options, usage};
+use crate::rates::in_lab;
+use crate::{Options, operations, usage};
 
 const FRONTEND: Node = Node::Frontend(Side::A);
 /// Updates that the frontend accumulates while disconnected.
 const BACKLOG: u32 = 300_000;
+/// Bounds the memory of the generator.
+const CLIENTS_PER_RUN: u32 = 500_000;
+const FILL_SEED: u64 = 1000;
 
 pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
-    for round in 1..=options.scale_rounds {
-        for program in [None].into_iter().chain(options.other.iter().map(PathBuf::as_path).map(Some)) {
-            let name = Contestant::Leasehold.name_with(program);
-            eprintln!("round {round} of {} with {} leases: {name}", options.scale_rounds, options.leases);
-            in_lab(|lab| run_round(lab, program, options, metrics))?;
-        }
+    for program in options.programs(options.scale_rounds) {
+        eprintln!("{} leases: {}", options.leases, Contestant::Leasehold.name_with(program));
+        in_lab(|lab| run_round(lab, program, options, metrics))?;
     }
     Ok(())
 }
@@ -32,31 +32,20 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
     let name = &Contestant::Leasehold.name_with(program);
     let mut server = Contestant::Leasehold.start(lab, program)?;
     let generator = Contestant::Leasehold.generator(lab);
-    let seconds = options.seconds;
-    let new_clients = |seed: u32| {
-        format!(
-            "--in-flight {IN_FLIGHT} --duration {seconds}s --clients {} --seed {seed}",
-            CLIENTS_PER_SECOND * seconds
-        )
-    };
-    generator.measure(&server, "new_lease", &new_clients(2))?.record(metrics, name, "few");
-    let (few, leases_before) = (usage::sample(), leases(&server)?);
-
-    fill(&generator, f64::from(options.leases) - leases_before, 3)?;
-    server.settle()?;
-    let (many, leases_after) = (usage::sample(), leases(&server)?);
-    metrics.record(name, "scale.leases", leases_after);
-    for kind in ["frontend", "store"] {
-        let (before, after) = (usage::resident_bytes(&few, kind), usage::resident_bytes(&many, kind));
-        metrics.record(name, &format!("scale.{kind}_mib"), after / f64::from(1 << 20));
-        metrics.record(name, &format!("scale.{kind}_octets_a_lease"), after / leases_after);
-        metrics.record(
-            name,
-            &format!("scale.{kind}_octets_a_further_lease"),
-            (after - before) / (leases_after - leases_before),
-        );
+    let (empty, started) = (usage::sample(), Instant::now());
+    for (seed, first) in (FILL_SEED..).zip((0..options.leases).step_by(CLIENTS_PER_RUN as usize)) {
+        let clients = CLIENTS_PER_RUN.min(options.leases - first);
+        generator.run_until(generator.plan(clients, seed), clients)?;
     }
-    generator.measure(&server, "new_lease", &new_clients(4))?.record(metrics, name, "many");
+    server.settle()?;
+    let (full, leases) = (usage::sample(), leases(&server)?);
+    metrics.record(name, "scale.leases", leases);
+    metrics.record(name, "scale.fill_per_second", leases / started.elapsed().as_secs_f64());
+    for kind in ["frontend", "store"] {
+        let (before, after) = (usage::resident_bytes(&empty, kind), usage::resident_bytes(&full, kind));
+        metrics.record(name, &format!("scale.{kind}_mib"), after / f64::from(1 << 20));
+        metrics.record(name, &format!("scale.{kind}_bytes_per_lease"), (after - before) / leases);
+    }
 
     let cluster = server.cluster.as_mut().context("Leasehold has a cluster")?;
     let mut record = |metric: &str, value: f64| metrics.record(name, metric, value);
@@ -67,15 +56,15 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
     wait_loaded(cluster)?;
     record("scale.fresh_frontend_loaded_s", started.elapsed().as_secs_f64());
 
-    let all = || Deployment::nodes().filter(|node| *node != Node::Frontend(Side::B));
-    all().try_for_each(|node| cluster.kill_node(node))?;
-    let started = Instant::now();
-    all().try_for_each(|node| cluster.run(node))?;
+    let started = restart_all(cluster)?;
     record("scale.restart_first_lease_s", (generator.first_lease(6)? - started).as_secs_f64());
     wait_loaded(cluster)?;
 
-    record("scale.committed_per_second", backlog_commit_rate(&generator, cluster)?);
-    Ok(())
+    record(
+        "scale.committed_per_second",
+        backlog_commit_rate(&generator, cluster, BACKLOG.min(options.leases))?,
+    );
+    operations::measure(&generator, cluster, &mut record)
 }
 
 /// The deployment's own timeout is too short for many millions of leases.
@@ -88,26 +77,12 @@ fn leases(server: &RunningServer<'_>) -> Result<f64> {
     status["leases"]["ACTIVE"].as_f64().with_context(|| format!("no count of leases in {status}"))
 }
 
-/// Assigns leases to `missing` new clients. The generator always runs for its full duration, so this uses several
-/// short runs.
-fn fill(generator: &Generator<'_>, mut missing: f64, seed: u32) -> Result<()> {
-    let mut run = 0;
-    while missing >= 1.0 {
-        run += 1;
-        let clients = missing.min(f64::from(3 * CLIENTS_PER_SECOND));
-        let arguments =
-            format!("--in-flight 128 --duration 3s --clients {clients:.0} --seed {}", seed * 100_000 + run);
-        missing -= generator.load(&arguments)?["leases_given"].as_f64().context("no count of leases")?;
-    }
-    Ok(())
-}
-
 /// Measures the store's commits per second without clients competing for a core. The frontend renews leases while
 /// disconnected and then reports them. Its heartbeats show the progress at a resolution of 200 ms.
-fn backlog_commit_rate(generator: &Generator<'_>, cluster: &Deployment<'_>) -> Result<f64> {
-    // The same seed brings back the clients from `fill`, which request their existing leases.
+fn backlog_commit_rate(generator: &Generator<'_>, cluster: &Deployment<'_>, clients: u32) -> Result<f64> {
+    // The same seed brings back the same clients, which request their existing leases.
     generator.lab.cut(FRONTEND, "eth1")?;
-    fill(generator, BACKLOG.into(), 3)?;
+    generator.run_until(generator.plan(clients, FILL_SEED), clients)?;
     generator.lab.heal(FRONTEND)?;
     let (started, waiting) = wait_until("the frontend to be back", TIMEOUT, || {
         Ok(Some(unreported(cluster)?)

@@ -5,14 +5,15 @@ use crate::metrics::Metrics;
 
 pub(crate) fn all(metrics: &Metrics) -> String {
     let tables = [
+        load_table(metrics, "at_100", "100 new leases per second"),
+        load_table(metrics, "at_500", "500 new leases per second"),
         load_table(metrics, "exchanges", "new leases, four messages each"),
         load_table(metrics, "renewals", "renewals"),
         load_table(metrics, "light", "new leases at half of Kea's rate"),
         perfdhcp_table(metrics),
         cores_table(metrics),
+        crash_table(metrics),
         scale_table(metrics),
-        ratio_table(metrics),
-        table(&["figure", "goal", "measured", "verdict"], crate::goals::rows(metrics)),
     ];
     tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
@@ -34,7 +35,7 @@ pub(crate) fn format_number(value: Option<f64>) -> String {
     }
 }
 
-fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<String> {
+pub(crate) fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<String> {
     let rows: String = rows.into_iter().map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
     (!rows.is_empty()).then(|| format!("| {} |\n|{}\n{rows}", head.join(" | "), " --- |".repeat(head.len())))
 }
@@ -95,21 +96,36 @@ fn cores_table(metrics: &Metrics) -> Option<String> {
     )
 }
 
+fn crash_table(metrics: &Metrics) -> Option<String> {
+    let rows = crate::crash::RATES.into_iter().flat_map(|rate| {
+        metrics.contestants_with(&format!("crash_{rate}.kept")).into_iter().map(move |name| {
+            let values = ["per_second", "unreported", "kept"]
+                .map(|metric| metrics.median(name, &format!("crash_{rate}.{metric}")));
+            [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
+        })
+    });
+    table(&["a frontend is killed", "new leases per second", "unreported", "kept by their clients"], rows)
+}
+
 fn scale_table(metrics: &Metrics) -> Option<String> {
-    const ROWS: [(&str, &str); 13] = [
+    const ROWS: [(&str, &str); 17] = [
         ("leases", "scale.leases"),
-        ("CPU for a new lease in an empty cluster, µs", "few.cpu_us"),
-        ("CPU for a new lease in the full cluster, µs", "many.cpu_us"),
+        ("assigned per second", "scale.fill_per_second"),
         ("memory of the frontend, MiB", "scale.frontend_mib"),
-        ("per lease, bytes", "scale.frontend_octets_a_lease"),
-        ("per additional lease, bytes", "scale.frontend_octets_a_further_lease"),
         ("memory of the largest store node, MiB", "scale.store_mib"),
-        ("per lease, bytes", "scale.store_octets_a_lease"),
-        ("per additional lease, bytes", "scale.store_octets_a_further_lease"),
         ("new frontend: time to first lease, s", "scale.fresh_frontend_first_lease_s"),
         ("new frontend: time to load all leases, s", "scale.fresh_frontend_loaded_s"),
         ("full restart: time to first lease, s", "scale.restart_first_lease_s"),
         ("updates committed per second by three nodes", "scale.committed_per_second"),
+        ("backup, s", "scale.backup_s"),
+        ("backup, MiB", "scale.backup_mib"),
+        ("backup: longest wait of a client, ms", "scale.backup_wait_ms"),
+        ("replacing a node, s", "scale.replacement_s"),
+        ("replacing a node: longest wait of a client, ms", "scale.replacement_wait_ms"),
+        ("a million hosts: frontend, MiB", "hosts.frontend_mib"),
+        ("a million hosts: store node, MiB", "hosts.store_mib"),
+        ("CPU per new lease with the history, × without", "history.new"),
+        ("the same per renewal through another relay", "history.moved"),
     ];
     let names = metrics.contestants_with("scale.leases");
     let row = |(what, metric): (&str, &str)| {
@@ -119,25 +135,4 @@ fn scale_table(metrics: &Metrics) -> Option<String> {
             .collect()
     };
     table(&[&["at scale"], &names[..]].concat(), ROWS.into_iter().filter(|_| !names.is_empty()).map(row))
-}
-
-/// Compares each Leasehold setup with the closest Kea setup.
-fn ratio_table(metrics: &Metrics) -> Option<String> {
-    let pairs = [
-        (Contestant::Leasehold, Contestant::Kea),
-        (Contestant::LeaseholdPair, Contestant::KeaPair),
-        (Contestant::LeaseholdCommitWait, Contestant::KeaPair),
-        (Contestant::LeaseholdCommitWait, Contestant::KeaPostgresql),
-    ];
-    let row = |(ours, theirs): (Contestant, Contestant)| {
-        let ratio = |metric| metrics.ratio(ours.name(), theirs.name(), metric);
-        let (new, renewals) = (ratio("exchanges.per_second")?, ratio("renewals.per_second"));
-        Some(vec![
-            ours.name().to_owned(),
-            theirs.name().to_owned(),
-            format_number(Some(new)),
-            format_number(renewals),
-        ])
-    };
-    table(&["ratio of", "to", "new leases", "renewals"], pairs.into_iter().filter_map(row))
 }

@@ -47,7 +47,8 @@ fn children(parent: u32) -> Vec<u32> {
     pids.filter(|pid| status(*pid, "PPid:") == Some(parent)).collect()
 }
 
-fn status(pid: u32, key: &str) -> Option<u32> {
+/// A number from `/proc/PID/status`.
+pub(crate) fn status(pid: u32, key: &str) -> Option<u32> {
     let text = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
 }

@@ -21,7 +21,7 @@ use crate::cluster::binary;
 use crate::disasters::Stores;
 use crate::netns::scenario::{ServerConfig, ServerUnderTest};
 use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
-pub(crate) use layout::name_of;
+pub use layout::name_of;
 use layout::{Layout, SIDES, STORES, cluster_dir};
 
 /// How long processes may take to start and to elect a leader.

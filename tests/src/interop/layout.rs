@@ -43,7 +43,7 @@ const POOLS: [(&str, &str, &str); 4] = [
 ///
 /// # Errors
 /// For nodes that run no process.
-pub(crate) fn name_of(node: Node) -> Result<String> {
+pub fn name_of(node: Node) -> Result<String> {
     Ok(match node {
         Node::Frontend(Side::A) => "fe-a".to_owned(),
         Node::Frontend(Side::B) => "fe-b".to_owned(),
