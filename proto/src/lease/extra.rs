@@ -32,6 +32,48 @@ pub struct RelayData<'a> {
     pub relay_source: Option<(Ipv6Addr, u16)>,
 }
 
+/// Reads the layout.
+#[derive(Clone, Copy)]
+pub(super) struct Fields<'a>(pub(super) &'a [u8]);
+
+impl<'a> Fields<'a> {
+    #[inline]
+    fn has(self, flag: u8) -> bool {
+        self.0.first().is_some_and(|flags| flags & flag != 0)
+    }
+
+    #[inline]
+    fn after_interface(self) -> &'a [u8] {
+        self.0.get(if self.has(HAS_INTERFACE) { 9 } else { 1 }..).unwrap_or_default()
+    }
+
+    /// Returns the encoded name and the bytes after it.
+    #[inline]
+    fn split_at_name(self) -> Option<(&'a [u8], &'a [u8])> {
+        let mut rest = self.after_interface();
+        let len = if self.has(HAS_NAME) { prost::decode_length_delimiter(&mut rest).ok()? } else { 0 };
+        rest.split_at_checked(len)
+    }
+
+    #[inline]
+    pub(super) fn relay(self) -> Option<RelayData<'a>> {
+        let (_, mut rest) = self.split_at_name().filter(|_| self.has(HAS_RELAY))?;
+        let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
+        let mut relay_source = None;
+        if self.has(HAS_SOURCE) {
+            let (source, port) = rest.split_off(..18)?.split_last_chunk()?;
+            relay_source = Some((address(source)?, u16::from_be_bytes(*port)));
+        }
+        let peer = if self.has(HAS_PEER) { rest.split_off(..16) } else { rest.get(PEER_IN_CHAIN) };
+        Some(RelayData { peer_address: address(peer?)?, relay_chain: rest, relay_source })
+    }
+
+    #[inline]
+    pub(super) fn encoded_name(self) -> Option<&'a [u8]> {
+        self.split_at_name().filter(|_| self.has(HAS_NAME)).map(|(name, _)| name)
+    }
+}
+
 /// Optional lease fields, stored separately to keep plain leases small. Clones share the allocation.
 #[derive(Clone)]
 pub struct LeaseExtra(ThinArc<(), u8>);
@@ -62,22 +104,31 @@ impl LeaseExtra {
         Self(ThinArc::from_header_and_slice((), &bytes))
     }
 
+    /// `bytes` must come from [`LeaseExtra::as_bytes`].
+    #[must_use]
     #[inline]
-    fn has(&self, flag: u8) -> bool {
-        self.0.slice.first().is_some_and(|flags| flags & flag != 0)
+    pub fn from_bytes(bytes: &[u8]) -> Self {
+        Self(ThinArc::from_header_and_slice((), bytes))
+    }
+
+    #[must_use]
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0.slice
     }
 
     #[inline]
-    fn after_interface(&self) -> &[u8] {
-        self.0.slice.get(if self.has(HAS_INTERFACE) { 9 } else { 1 }..).unwrap_or_default()
+    fn fields(&self) -> Fields<'_> {
+        Fields(&self.0.slice)
     }
 
     /// Identifies the client interface that has the lease. 0 if unknown.
     #[must_use]
     #[inline]
     pub fn interface(extra: Option<&Self>) -> u64 {
-        let bytes =
-            extra.filter(|extra| extra.has(HAS_INTERFACE)).and_then(|extra| extra.0.slice[1..].first_chunk());
+        let bytes = extra
+            .filter(|extra| extra.fields().has(HAS_INTERFACE))
+            .and_then(|extra| extra.0.slice[1..].first_chunk());
         bytes.map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
@@ -88,7 +139,7 @@ impl LeaseExtra {
         if Self::interface(extra.as_ref()) == interface {
             return extra;
         }
-        Some(Self::replace_interface(extra.as_ref(), interface)).filter(|extra| extra.has(u8::MAX))
+        Some(Self::replace_interface(extra.as_ref(), interface)).filter(|extra| extra.fields().has(u8::MAX))
     }
 
     fn replace_interface(extra: Option<&Self>, interface: u64) -> Self {
@@ -98,31 +149,15 @@ impl LeaseExtra {
             bytes[0] |= HAS_INTERFACE;
             bytes.extend_from_slice(&interface.to_be_bytes());
         }
-        bytes.extend_from_slice(extra.map(Self::after_interface).unwrap_or_default());
+        bytes.extend_from_slice(extra.map(|extra| extra.fields().after_interface()).unwrap_or_default());
         Self(ThinArc::from_header_and_slice((), &bytes))
-    }
-
-    /// Returns the encoded name and the bytes after it.
-    #[inline]
-    fn split_at_name(&self) -> Option<(&[u8], &[u8])> {
-        let mut rest = self.after_interface();
-        let len = if self.has(HAS_NAME) { prost::decode_length_delimiter(&mut rest).ok()? } else { 0 };
-        rest.split_at_checked(len)
     }
 
     /// The route to the client. Recorded if the client is behind relays (LQ-07) or accepts Reconfigure (SV-406).
     #[must_use]
     #[inline]
     pub fn relay(&self) -> Option<RelayData<'_>> {
-        let (_, mut rest) = self.split_at_name().filter(|_| self.has(HAS_RELAY))?;
-        let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
-        let mut relay_source = None;
-        if self.has(HAS_SOURCE) {
-            let (source, port) = rest.split_off(..18)?.split_last_chunk()?;
-            relay_source = Some((address(source)?, u16::from_be_bytes(*port)));
-        }
-        let peer = if self.has(HAS_PEER) { rest.split_off(..16) } else { rest.get(PEER_IN_CHAIN) };
-        Some(RelayData { peer_address: address(peer?)?, relay_chain: rest, relay_source })
+        self.fields().relay()
     }
 
     /// Whether the client accepted Reconfigure and was given its key (SV-401). The key is derived when it is needed,
@@ -130,7 +165,7 @@ impl LeaseExtra {
     #[must_use]
     #[inline]
     pub fn reconfigure(&self) -> bool {
-        self.has(RECONFIGURE)
+        self.fields().has(RECONFIGURE)
     }
 
     /// The client's name, and which DNS updates it was promised.
@@ -143,7 +178,7 @@ impl LeaseExtra {
     #[must_use]
     #[inline]
     pub fn encoded_name(&self) -> Option<&[u8]> {
-        self.split_at_name().filter(|_| self.has(HAS_NAME)).map(|(name, _)| name)
+        self.fields().encoded_name()
     }
 
     /// A copy of `extra`, or an empty value, with the name replaced.

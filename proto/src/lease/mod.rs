@@ -5,8 +5,10 @@
 pub(crate) mod direct;
 mod extra;
 mod record;
+mod stored_extra;
 pub(crate) mod wire;
 
 pub use direct::TYPICAL_LEASE_LEN;
 pub use extra::{LeaseExtra, RelayData};
 pub use record::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
+pub use stored_extra::{ExtraPacker, StoredExtra};
