@@ -9,7 +9,7 @@ use hashbrown::hash_table::{Entry, HashTable};
 const SHARDS: usize = 256;
 
 /// The position of the eight hash bits that select the shard. A shard itself uses the lowest and the highest bits.
-pub const SHARD_SHIFT: u32 = 40;
+const SHARD_SHIFT: u32 = 40;
 
 #[inline]
 fn shard_of(hash: u64) -> usize {

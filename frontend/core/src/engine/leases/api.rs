@@ -1,7 +1,7 @@
 //! Argument and result types of the lease operations.
 
 use crate::codec::Ia;
-use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, RelayData};
+use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
@@ -259,14 +259,14 @@ pub enum NoFixed {
 }
 
 /// An Active lease whose client can be sent a Reconfigure.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Acceptor<'a> {
     pub prefix: Prefix,
     /// The pool generation of the lease; 0 for a fixed lease.
     pub pool: PoolId,
     pub binding: &'a BindingKey,
-    /// The relay path of the client's last message.
-    pub relay: RelayData<'a>,
+    /// Includes the relay path of the client's last message.
+    pub extra: LeaseExtra,
     /// The client's last contact about this lease.
     pub contact: ClusterTime,
     /// The store has not acknowledged the latest promise. With `commit_wait`, its Reply may still be pending.

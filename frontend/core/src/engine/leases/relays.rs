@@ -6,6 +6,7 @@
 
 use super::records::{Record, Records};
 use super::session::Session;
+use leasehold_proto::lease::StoredExtra;
 use std::collections::BTreeSet;
 
 /// At about 50 ns per record, one call delays packets by less than a millisecond.
@@ -25,8 +26,7 @@ pub(crate) struct KnownRelays {
 
 impl KnownRelays {
     fn add(&mut self, record: &Record) {
-        let relay = record.extra().and_then(|extra| extra.relay()).and_then(|relay| relay.relay_source);
-        if let Some((address, _)) = relay
+        if let Some(address) = record.extra().and_then(StoredExtra::relay_address)
             && self.found.len() < RELAYS_MAX
         {
             self.found.insert(address.to_bits());

@@ -171,8 +171,7 @@ impl Source<'_> {
             } else {
                 self.confirmation(at, record)
             };
-            let update =
-                LeaseUpdate { ack_until: record.acked_until(), ..record.update(kind, binding.clone(), true) };
+            let update = LeaseUpdate { ack_until: record.acked_until(), ..record.update(kind, true) };
             leases.entry(confirmation).or_default().push(update);
         }
         leases

@@ -13,7 +13,7 @@ use crate::engine::exchange::reconfigure::Offer;
 use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease, ReplyEffects};
 use crate::engine::packet::Packet;
 use leasehold_proto::host::Host;
-use leasehold_proto::lease::LeaseExtra;
+use leasehold_proto::lease::{LeaseExtra, StoredExtra};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::network::{Limits, Link, Relationship};
 use leasehold_proto::pool::Pool;
@@ -112,21 +112,25 @@ impl<'a, 'm> Context<'a, 'm> {
     }
 
     /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure
-    /// flag; other messages overwrite it. The name is kept.
+    /// flag; other messages overwrite it. The name is kept. `None` if the stored fields are still right.
     pub(super) fn extra_for_extension(&self, leases: &Leases, prefix: Prefix) -> Option<LeaseExtra> {
         let known = leases.extra_of(prefix);
+        let known = known.as_deref();
         let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let has_key = if is_renewal { had_key } else { self.reconfigure.includes_key() };
-        let with_name = |extra: LeaseExtra| match known.and_then(LeaseExtra::name) {
+        let with_name = |extra: LeaseExtra| match known.and_then(StoredExtra::name) {
             Some(name) => LeaseExtra::with_name(Some(&extra), &name),
             None => extra,
         };
-        let Some(known) = known.filter(|known| known.relay().is_some()) else {
-            return self.extra_if(has_key).map(with_name);
+        let is_same = |known: &StoredExtra| {
+            known.with_relay(|relay| {
+                known.reconfigure() == has_key && relay_data::is_same(relay, self.relay, self.source())
+            })
         };
-        if relay_data::is_same(known, self.relay, self.source(), has_key) {
-            return Some(known.clone());
+        let Some(is_same) = known.and_then(is_same) else { return self.extra_if(has_key).map(with_name) };
+        if is_same {
+            return None;
         }
         // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
         // old flag.

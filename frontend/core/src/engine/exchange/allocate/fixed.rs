@@ -75,7 +75,9 @@ fn answer_host(
             // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
             let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
             let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
-            let extra = if may_have_key { cx.extra_for_extension(leases, *held) } else { cx.extra() };
+            let stored = || Some(leases.extra_of(*held)?.unpack()).filter(|extra| extra.relay().is_some());
+            let extra =
+                if may_have_key { cx.extra_for_extension(leases, *held).or_else(stored) } else { cx.extra() };
             let extra = super::names::preserve_name(leases, (ia_ref, *held), extra);
             let extra = LeaseExtra::with_interface(extra, interface.0);
             terms = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::Unavailable);

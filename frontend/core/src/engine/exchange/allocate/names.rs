@@ -161,7 +161,7 @@ pub(super) fn preserve_name(
     (ia, prefix): (IaRef<'_>, Prefix),
     extra: Option<LeaseExtra>,
 ) -> Option<LeaseExtra> {
-    let Some(name) = leases.extra_of(prefix).and_then(LeaseExtra::name) else { return extra };
+    let Some(name) = leases.extra_of(prefix).and_then(|extra| extra.name()) else { return extra };
     let name = if leases.is_extra_of(ia, prefix) { name } else { NameState::default() };
     Some(LeaseExtra::with_name(extra.as_ref(), &name))
 }
@@ -196,7 +196,7 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
         let answers = plan.ias.iter().filter(|answer| (answer.kind, answer.iaid) == (ia.kind, ia.iaid));
         for entry in answers.flat_map(|answer| &answer.entries) {
             let old =
-                leases.extra_of(entry.prefix).and_then(LeaseExtra::name).filter(|old| !old.is_cleared());
+                leases.extra_of(entry.prefix).and_then(|extra| extra.name()).filter(|old| !old.is_cleared());
             if entry.extended && old != name && !old.as_ref().is_some_and(is_kept) {
                 // An update without a name would leave the old one in the store.
                 leases.rename(entry.prefix, &name.clone().unwrap_or_default());

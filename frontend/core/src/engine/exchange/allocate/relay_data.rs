@@ -31,18 +31,11 @@ pub(super) fn extra_of(
     LeaseExtra::new(Some(relay), reconfigure && fits, None)
 }
 
-/// Whether [`extra_of`] would return `known`, apart from its name. This is the allocation-free fast path for most
-/// renewals.
-pub(super) fn is_same(
-    known: &LeaseExtra,
-    relay: Option<&RelayChain<'_>>,
-    source: (Ipv6Addr, u16),
-    reconfigure: bool,
-) -> bool {
+/// Whether [`extra_of`] would store `known`. This is the allocation-free fast path for most renewals.
+pub(super) fn is_same(known: RelayData<'_>, relay: Option<&RelayChain<'_>>, source: (Ipv6Addr, u16)) -> bool {
     let mut relay_chain = ChainBuf::new();
     relay.is_none_or(|chain| write_chain(chain, &mut relay_chain).is_some())
-        && known.relay() == Some(RelayData { relay_chain: &relay_chain, ..endpoints(relay, source) })
-        && known.reconfigure() == reconfigure
+        && known == RelayData { relay_chain: &relay_chain, ..endpoints(relay, source) }
 }
 
 /// The client's address and that of the outermost relay, without the chain between them.

@@ -130,7 +130,7 @@ impl Handler<'_> {
     }
 
     fn should_contact(&self, location: LinkAndServer<'_>, acceptor: &Acceptor<'_>) -> bool {
-        let relay = acceptor.relay.relay_source.map(|(address, _)| address.to_bits());
+        let relay = acceptor.extra.relay().and_then(|relay| Some(relay.relay_source?.0.to_bits()));
         is_preferred(&Selection::new(self.leases, location, acceptor.binding.duid.as_bytes(), relay))
     }
 
@@ -192,13 +192,14 @@ impl Handler<'_> {
             return SendOutcome::TooEarly;
         }
         let interface = self.local.interface_of(location.link);
-        let Some(to) = destination(acceptor.relay, interface) else { return SendOutcome::Cancelled };
+        let Some(relay) = acceptor.extra.relay() else { return SendOutcome::Cancelled };
+        let Some(to) = destination(relay, interface) else { return SendOutcome::Cancelled };
         let server_duid = location.relationship().server_duid.as_bytes();
         let reconfigures = &mut self.exchange.reconfigures;
         let Some(keys) = &reconfigures.keys else { return SendOutcome::Cancelled };
         let key = keys.of_client(server_duid, target.duid.as_bytes());
         let is_written = write_reconfigure(target, server_duid, &key, &mut reconfigures.scratch).is_ok();
-        if !is_written || !wrap(acceptor.relay, &reconfigures.scratch, self.replies.begin()) {
+        if !is_written || !wrap(relay, &reconfigures.scratch, self.replies.begin()) {
             return SendOutcome::Cancelled;
         }
         self.replies.commit(to);

@@ -148,7 +148,10 @@ fn a_direct_clients_pool_lease_records_its_mac_address() {
     fx.engine.handle(fx.now, &packet, &mut Sink::default());
     // A later message without the address must not clear it.
     let lease = fx.send(request).unwrap().na().one();
-    assert_eq!(LeaseExtra::interface(fx.engine.leases.extra_of(lease)), 0xff_fe00_000b);
+    assert_eq!(
+        LeaseExtra::interface(fx.engine.leases.extra_of(lease).map(|extra| extra.unpack()).as_ref()),
+        0xff_fe00_000b
+    );
 }
 
 #[test]

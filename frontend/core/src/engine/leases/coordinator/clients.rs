@@ -8,7 +8,7 @@ use crate::engine::leases::claims::ClaimedLease;
 use crate::engine::leases::effects::ReplyEffects;
 use crate::engine::leases::records::{NewAssignment, Record};
 use leasehold_proto::host::Host;
-use leasehold_proto::lease::{LeaseExtra, LeaseState, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseState, StoredExtra, UpdateKind};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::network::Limits;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -16,6 +16,7 @@ use leasehold_proto::session::Inquiry;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::{LinkId, PoolId, Prefix};
 use leasehold_proto::v1::NameState;
+use std::borrow::Cow;
 use std::time::Duration;
 
 /// Kept slots checked before each batch of packets. One batch cannot use more than this.
@@ -70,7 +71,7 @@ impl Leases {
         let NewLease { pool, prefix, promise } = self.allocator(effects).new_lease(now, ia, wanted)?;
         let binding = self.table.records().binding_key(ia).ok_or(NoLease::Unavailable)?;
         let contact = self.session.cluster_time_at_most(now).ok_or(NoLease::Unavailable)?;
-        let new = NewAssignment { pool, promise: &promise, contact, extra: wanted.extra.cloned() };
+        let new = NewAssignment { pool, promise: &promise, contact, extra: wanted.extra };
         let at = self.table.assign(now, prefix, &binding, new);
         if let Some(config) = self.table.network().pool(pool) {
             self.session.use_autonomy(config, effects);
@@ -137,10 +138,10 @@ impl Leases {
         extra: Option<&LeaseExtra>,
     ) -> Option<LeaseTerms> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
-        let is_same = |record: &&Record| record.is_synced() && (extra.is_none() || record.extra() == extra);
+        let is_same = |record: &&Record| record.is_synced() && (extra.is_none() || record.has_extra(extra));
         // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
         // be reported.
-        let known = self.table.records().get(at).filter(is_same)?.known(ia.kind);
+        let known = self.table.records().get(at).filter(is_same)?.known();
         let until = Some(known.valid_until).filter(|until| *until < known.acked_until)?;
         let valid =
             Lifetime::from_duration_floor(until.saturating_since(self.session.cluster_time_at_most(now)?));
@@ -166,7 +167,7 @@ impl Leases {
         let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
         let record = self.table.records().get(at).filter(|r| self.is_certainly_held(r))?;
         let now_at_most = self.session.cluster_time_at_most(now)?;
-        let known = record.known(ia.kind);
+        let known = record.known();
         let mut left = known.valid_until.saturating_since(now_at_most);
         let uncapped = Lifetime::from_duration_floor(left);
         // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.
@@ -272,19 +273,19 @@ impl Leases {
 
     /// Changes the name of a lease that was just promised, or for which [`Leases::may_rename`] holds.
     pub(crate) fn rename(&mut self, prefix: Prefix, name: &NameState) {
-        let renamed = |extra: Option<&LeaseExtra>| Some(LeaseExtra::with_name(extra, name));
         if let Some(promise) = self.fixed.unreported_promise(prefix) {
-            promise.extra = renamed(promise.extra.as_ref());
+            promise.extra = Some(LeaseExtra::with_name(promise.extra.as_ref(), name));
         } else if let Some(at) = self.table.records().find(prefix) {
-            self.table.replace_extra(at, renamed(self.table.records().get(at).and_then(Record::extra)));
+            let old = self.table.records().get(at).and_then(Record::extra).map(StoredExtra::unpack);
+            self.table.replace_extra(at, &LeaseExtra::with_name(old.as_ref(), name));
         }
     }
 
-    pub(crate) fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
+    pub(crate) fn extra_of(&self, prefix: Prefix) -> Option<Cow<'_, StoredExtra>> {
         self.fixed
             .last_extra(self.table.records(), prefix)
-            .map(|(_, extra)| extra)
-            .or_else(|| self.table.records().of(prefix)?.extra())
+            .map(|(_, extra)| Cow::Owned(extra.clone().into()))
+            .or_else(|| self.table.records().of(prefix)?.extra().map(Cow::Borrowed))
     }
 
     /// Whether the result of [`Leases::extra_of`] belongs to this client rather than a previous one.
@@ -424,6 +425,8 @@ impl Leases {
 
     /// See `Fixed::claim_fixed`.
     pub(crate) fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        // The client is waiting for the store's decision.
+        self.session.stop_gathering();
         self.fixed.claim_fixed(&self.session, self.table.records(), now, ia, prefix)
     }
 

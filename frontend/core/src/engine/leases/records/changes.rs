@@ -5,10 +5,9 @@
 use super::Records;
 use super::counts::LeaseUse;
 use super::record::{NewAssignment, Record};
-use super::slab::NONE;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
 
 impl Records {
@@ -34,14 +33,14 @@ impl Records {
             record.pool = new.pool;
             // Acknowledgements of the previous assignment do not carry over.
             if !is_off(Mechanism::AckPerAssignment) {
-                record.acked_until = ClusterTime::ZERO;
+                record.acked_until.set(ClusterTime::ZERO);
             }
             record.created = LogIndex(0);
             record.promises_in_flight = 0;
-            record.valid_until = new.promise.valid_until;
+            record.valid_until.set(new.promise.valid_until);
             record.preferred = new.promise.preferred;
             record.valid = new.promise.valid;
-            record.contact = new.contact;
+            record.contact.set(new.contact);
             record.load = load;
         }
         at
@@ -89,21 +88,21 @@ impl Records {
         let load = self.load;
         let Some(record) = self.slab.get_mut(at) else { return };
         record.pool = lease.pool;
-        record.valid_until = lease.valid_until;
-        record.acked_until = lease.acked_until;
-        record.contact = lease.client_last_contact;
+        record.valid_until.set(lease.valid_until);
+        record.acked_until.set(lease.acked_until);
+        record.contact.set(lease.client_last_contact);
         record.preferred = lease.preferred;
         record.valid = lease.valid;
         record.version = lease.version;
         record.created = lease.created;
         record.store_state = lease.state;
-        record.since = lease.state_since;
+        record.since.set(lease.state_since);
         record.load = load;
         self.set_confirmation(at, lease.confirmation);
         if lease.is_renewed() {
             self.set_usage(at, LeaseUse::Renewed);
         }
-        self.set_extra(at, lease.extra.clone());
+        self.set_extra(at, lease.extra.as_ref());
     }
 
     /// Merges the store's lease into a record with an unacknowledged promise. The store's lease must be free or
@@ -118,19 +117,19 @@ impl Records {
         record.pool = lease.pool;
         record.version = lease.version;
         record.store_state = lease.state;
-        record.acked_until = lease.acked_until;
+        record.acked_until.set(lease.acked_until);
         match lease.state {
             // The promise started a new assignment, so earlier acknowledgements do not carry over.
             LeaseState::Free => {
-                record.acked_until = ClusterTime::ZERO;
-                record.since = lease.state_since;
+                record.acked_until.set(ClusterTime::ZERO);
+                record.since.set(lease.state_since);
             }
             state => {
                 record.created = lease.created;
-                record.valid_until = record.valid_until.max(lease.valid_until);
-                record.contact = record.contact.max(lease.client_last_contact);
+                record.valid_until.raise_to(lease.valid_until);
+                record.contact.raise_to(lease.client_last_contact);
                 if with_extra {
-                    self.set_extra(at, lease.extra.clone());
+                    self.set_extra(at, lease.extra.as_ref());
                 }
                 if matches!(state, LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset) {
                     self.set_state(at, state);
@@ -147,8 +146,8 @@ impl Records {
             record.version = lease.version;
             record.created = lease.created;
             record.store_state = lease.state;
-            record.acked_until = lease.acked_until;
-            record.valid_until = record.valid_until.max(lease.valid_until);
+            record.acked_until.set(lease.acked_until);
+            record.valid_until.raise_to(lease.valid_until);
         }
     }
 
@@ -186,7 +185,7 @@ impl Records {
             return false;
         }
         if with_extra && update.extra.is_some() {
-            self.set_extra(at, update.extra.clone());
+            self.set_extra(at, update.extra.as_ref());
         }
         let Some(record) = self.slab.get_mut(at) else { return true };
         record.version = index;
@@ -197,7 +196,7 @@ impl Records {
                     record.created = created;
                 }
                 if record.state != LeaseState::Free {
-                    record.acked_until = record.acked_until.max(update.ack_until);
+                    record.acked_until.raise_to(update.ack_until);
                 }
             }
             UpdateKind::Release => record.store_state = LeaseState::Released,
@@ -237,138 +236,116 @@ impl Records {
             self.set_state(at, LeaseState::Active);
         }
         if is_new {
-            self.set_extra(at, update.extra.clone());
+            self.set_extra(at, update.extra.as_ref());
         }
         self.confirm(at);
         let Some(record) = self.slab.get_mut(at) else { return false };
         if is_new {
             record.preferred = update.preferred;
-            record.contact = update.client_last_contact;
+            record.contact.set(update.client_last_contact);
         }
         record.version = index;
         record.store_state = LeaseState::Active;
         record.valid = record.valid.max(update.valid);
-        record.valid_until = record.valid_until.max(update.valid_until);
-        record.acked_until = record.acked_until.max(update.ack_until);
+        record.valid_until.raise_to(update.valid_until);
+        record.acked_until.raise_to(update.ack_until);
         true
     }
 
     /// Adds a record that is not dirty and has no store version.
     fn insert(&mut self, prefix: Prefix, pool: PoolId, binding: &BindingKey, state: LeaseState) -> u32 {
-        let to = self.binding_for(binding);
-        let at = self.slab.insert(Record {
-            bits: prefix.bits(),
-            valid_until: ClusterTime::ZERO,
-            acked_until: ClusterTime::ZERO,
-            contact: ClusterTime::ZERO,
-            version: LogIndex(0),
-            created: LogIndex(0),
-            dirty_at: 0,
-            since: ClusterTime::ZERO,
-            extra: None,
-            binding: to,
-            prev: NONE,
-            next: NONE,
-            pool,
-            preferred: Lifetime::ZERO,
-            valid: Lifetime::ZERO,
-            load: 0,
-            len_bits: prefix.len_bits(),
-            state,
-            usage: LeaseUse::New,
-            store_state: LeaseState::Free,
-            in_flight: 0,
-            promises_in_flight: 0,
-        });
+        let at = self.slab.insert(Record::new(prefix, pool, binding.clone(), state));
         self.by_prefix.insert(self.key.prefix(prefix), at);
+        self.last_found.set(at);
         self.link(at);
         at
     }
 
     pub(in crate::engine::leases) fn remove(&mut self, at: u32) {
-        let Some(record) = self.slab.get(at) else { return };
-        let (prefix, binding) = (record.prefix(), record.binding);
         self.unlink(at);
-        self.by_prefix.remove(self.key.prefix(prefix), at);
-        self.slab.remove(at);
-        self.drop_binding_if_empty(binding);
+        if let Some(record) = self.slab.remove(at) {
+            self.by_prefix.remove(self.key.prefix(record.prefix()), at);
+        }
+    }
+
+    /// Adds a record to its client, and to the counts of its link and ports.
+    fn link(&mut self, at: u32) {
+        let Some(record) = self.slab.get(at) else { return };
+        self.clients.insert(&self.slab, at, record.client_hash(self.key));
+        self.link_counts.count(record.binding.link, record.state);
+        self.count_at_port(at);
+    }
+
+    fn unlink(&mut self, at: u32) {
+        let Some(record) = self.slab.get(at) else { return };
+        self.clients.remove(record, at, record.client_hash(self.key));
+        self.link_counts.uncount(record.binding.link, record.state);
+        self.uncount_at_port(at);
     }
 
     /// Moves a record to a binding and sets its state. If the binding changes, promises to the previous one no longer
     /// count.
     fn set_binding(&mut self, at: u32, binding: &BindingKey, state: LeaseState) {
-        let Some(record) = self.slab.get(at) else { return };
-        let old = record.binding;
+        if self.binding_of(at) == Some(binding) {
+            return self.set_state(at, state);
+        }
         self.unlink(at);
-        let new = self.binding_for(binding);
         if let Some(record) = self.slab.get_mut(at) {
-            if new == old {
-                record.usage = record.usage.after(state);
-            } else {
-                (record.usage, record.promises_in_flight) = (LeaseUse::New, 0);
-            }
-            record.binding = new;
-            record.state = state;
+            record.binding = binding.clone();
+            (record.state, record.usage, record.promises_in_flight) = (state, LeaseUse::New, 0);
         }
         self.link(at);
-        self.drop_binding_if_empty(old);
     }
 
     pub(in crate::engine::leases) fn set_state(&mut self, at: u32, state: LeaseState) {
-        let Some(record) = self.slab.get(at) else { return };
-        let is_relinked = (record.state == LeaseState::Free) != (state == LeaseState::Free);
-        if is_relinked {
-            self.unlink(at);
-        } else {
-            self.uncount(at);
-        }
-        if let Some(record) = self.slab.get_mut(at) {
-            (record.state, record.usage) = (state, record.usage.after(state));
-        }
-        if is_relinked {
-            self.link(at);
-        } else {
-            self.count(at);
+        if let Some(record) = self.slab.get(at) {
+            self.set_category(at, state, record.usage.after(state));
         }
     }
 
     /// Does nothing to an unconfirmed lease.
     pub(in crate::engine::leases) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
-        if self
-            .slab
-            .get(at)
-            .is_some_and(|record| record.usage != usage && record.confirmation().is_confirmed())
-        {
-            self.replace_usage(at, usage);
+        if let Some(record) = self.slab.get(at).filter(|record| record.confirmation().is_confirmed()) {
+            self.set_category(at, record.state, usage);
         }
     }
 
     pub(in crate::engine::leases) fn set_confirmation(&mut self, at: u32, new: Confirmation) {
-        if self.slab.get(at).is_some_and(|record| record.confirmation() != new) {
-            self.replace_usage(
-                at,
-                if new.is_confirmed() { LeaseUse::New } else { LeaseUse::Unconfirmed(new) },
-            );
+        if let Some(record) = self.slab.get(at).filter(|record| record.confirmation() != new) {
+            let usage = if new.is_confirmed() { LeaseUse::New } else { LeaseUse::Unconfirmed(new) };
+            self.set_category(at, record.state, usage);
         }
     }
 
-    fn replace_usage(&mut self, at: u32, usage: LeaseUse) {
-        self.uncount(at);
-        if let Some(record) = self.slab.get_mut(at) {
-            record.usage = usage;
+    fn set_category(&mut self, at: u32, state: LeaseState, usage: LeaseUse) {
+        let before = self.slab.get(at).map(Record::category);
+        let Some(before) = before.filter(|old| (old.state, old.usage) != (state, usage)) else { return };
+        let is_relinked = (before.state == LeaseState::Free) != (state == LeaseState::Free);
+        if is_relinked {
+            self.unlink(at);
+        } else {
+            self.uncount_at_port(at);
         }
-        self.count(at);
+        let Some(record) = self.slab.get_mut(at) else { return };
+        (record.state, record.usage) = (state, usage);
+        if is_relinked {
+            self.link(at);
+        } else {
+            self.clients.recount(record, before, record.client_hash(self.key));
+            self.count_at_port(at);
+        }
     }
 
-    /// Sets a record's extra fields, and updates the port counts if they changed.
-    pub(in crate::engine::leases) fn set_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
-        if self.slab.get(at).is_some_and(|record| record.extra == extra) {
-            return;
+    /// Sets a record's extra fields, and updates the port counts. Returns whether the fields changed.
+    pub(in crate::engine::leases) fn set_extra(&mut self, at: u32, extra: Option<&LeaseExtra>) -> bool {
+        if self.slab.get(at).is_some_and(|record| record.has_extra(extra)) {
+            return false;
         }
         self.uncount_at_port(at);
         if let Some(record) = self.slab.get_mut(at) {
-            record.extra = extra;
+            record.extra = extra.map(|extra| self.extras.pack(extra));
         }
         self.count_at_port(at);
+        true
     }
 }

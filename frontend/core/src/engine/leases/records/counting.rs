@@ -1,9 +1,8 @@
-//! Keeps the lease counts up to date as records change.
+//! Keeps the lease counts of links and ports up to date as records change.
 
 use super::Records;
 use super::counts::{Category, LeaseCounts, LinkCounts};
 use super::ports::PortKinds;
-use super::record::Client;
 use crate::engine::leases::api::LimitCorrection;
 use leasehold_proto::lease::{LeaseState, RelayData};
 use leasehold_proto::network::Limits;
@@ -47,23 +46,6 @@ impl Records {
         self.link_counts.of(link)
     }
 
-    /// Counts a record's lease for its client, its link and its ports.
-    pub(super) fn count(&mut self, at: u32) {
-        if let Some((lease, link, client)) = self.categorise(at) {
-            client.leases.count(lease);
-            self.link_counts.count(link, lease.state);
-        }
-        self.count_at_port(at);
-    }
-
-    pub(super) fn uncount(&mut self, at: u32) {
-        if let Some((lease, link, client)) = self.categorise(at) {
-            client.leases.uncount(lease);
-            self.link_counts.uncount(link, lease.state);
-        }
-        self.uncount_at_port(at);
-    }
-
     pub(super) fn count_at_port(&mut self, at: u32) {
         self.change_at_port(at, LeaseCounts::count);
     }
@@ -78,18 +60,9 @@ impl Records {
             return;
         }
         let Some(record) = self.slab.get(at).filter(|r| r.state != LeaseState::Free) else { return };
-        let relay = record.extra.as_ref().and_then(|extra| extra.relay());
-        if let (Some(relay), Some(binding)) = (relay, self.bindings.get(record.binding)) {
-            let lease = Category { kind: binding.key.kind, state: record.state, usage: record.usage };
-            self.ports.change(binding.key.link, relay, |leases| change(leases, lease));
-        }
-    }
-
-    /// How a record is counted, and for which link and client.
-    fn categorise(&mut self, at: u32) -> Option<(Category, LinkId, &mut Client)> {
-        let record = self.slab.get(at)?;
-        let binding = self.bindings.get(record.binding)?;
-        let lease = Category { kind: binding.key.kind, state: record.state, usage: record.usage };
-        Some((lease, binding.key.link, self.clients.get_mut(binding.client)?))
+        let Some(extra) = record.extra() else { return };
+        extra.with_relay(|relay| {
+            self.ports.change(record.binding.link, relay, |leases| change(leases, record.category()));
+        });
     }
 }

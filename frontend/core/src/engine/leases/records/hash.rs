@@ -27,13 +27,6 @@ impl HashKey {
         SipHasher13::new_with_key(&self.0).hash(&bytes)
     }
 
-    /// Derived from the secret client hash, so an attacker cannot make bindings of different clients collide. A
-    /// single client has few bindings.
-    pub(super) fn binding(client: u64, kind: IaKind, iaid: Iaid) -> u64 {
-        let ia_bits = u64::from(iaid.0) << 8 | u64::from(kind_byte(kind));
-        (client ^ ia_bits).wrapping_mul(GOLDEN_RATIO).rotate_left(32)
-    }
-
     /// The hash of a client in the table of clients.
     pub(in crate::engine::leases) fn client(&self, link: LinkId, duid: &[u8]) -> u64 {
         // The DUID's hash is secret, so the link can be mixed in afterwards, which is cheaper.

@@ -1,13 +1,14 @@
-//! Lease records, indexed by prefix, binding and client, and address registrations.
+//! Lease records, indexed by prefix and by client, and address registrations.
 //!
 //! All changes to records go through this module, which also maintains the lease counts per client, port and link.
-//! Every record belongs to its current or most recent binding. Lookups do not allocate. The only rule enforced here
-//! is R2: an address is free if it has no record, or one that the store reported as Free.
+//! Every record belongs to its current or most recent binding. The only rule enforced here is R2: an address is free
+//! if it has no record, or one that the store reported as Free.
 //!
-//! A record takes 112 bytes, or about 250 with its binding, client and index entries.
+//! A record takes 160 bytes, including a typical DUID and relay data, and 22 more in the two indexes.
 
 mod bindings;
 mod changes;
+mod clients;
 mod counting;
 mod counts;
 mod hash;
@@ -28,25 +29,26 @@ pub(super) use reservations::Reservations;
 pub(super) use slab::NONE;
 
 use super::ranges::Vacancy;
+use clients::Clients;
 use counts::LinkCountTable;
 use index::Index;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{ExtraPacker, LeaseState};
 use leasehold_proto::types::Prefix;
 use ports::Ports;
-use record::{Binding, Client};
 use slab::Slab;
+use std::cell::Cell;
 
-/// How many records or bindings are freed in one step.
+/// How many records are freed in one step.
 const FREED_PER_STEP: usize = 8192;
 
 pub(crate) struct Records {
     key: HashKey,
     slab: Slab<Record>,
-    bindings: Slab<Binding>,
-    clients: Slab<Client>,
     by_prefix: Index,
-    by_binding: Index,
-    by_client: Index,
+    /// Tried before `by_prefix`, because the rules for one message or event look up the same lease many times.
+    last_found: Cell<u32>,
+    clients: Clients,
+    extras: ExtraPacker,
     ports: Ports,
     link_counts: LinkCountTable,
     /// Generation of the current load; wraps around. 0 before the first.
@@ -63,11 +65,10 @@ impl Records {
         Self {
             key,
             slab: Slab::new(),
-            bindings: Slab::new(),
-            clients: Slab::new(),
             by_prefix: Index::default(),
-            by_binding: Index::default(),
-            by_client: Index::default(),
+            last_found: Cell::new(NONE),
+            clients: Clients::default(),
+            extras: ExtraPacker::default(),
             ports: Ports::new(key),
             link_counts: LinkCountTable::default(),
             load: 0,
@@ -105,13 +106,10 @@ impl Records {
     /// Frees up to `count` records. Returns whether nothing is left.
     fn free_some(&mut self, count: usize) -> bool {
         self.by_prefix = Index::default();
-        self.by_binding = Index::default();
-        self.by_client = Index::default();
+        self.clients = Clients::default();
         self.ports = Ports::new(self.key);
         self.link_counts = LinkCountTable::default();
-        let records = self.slab.free_some(count);
-        let bindings = self.bindings.free_some(count);
-        self.clients.free_some(count) && records && bindings
+        self.slab.free_some(count)
     }
 
     pub(super) fn key(&self) -> HashKey {
@@ -128,11 +126,11 @@ impl Records {
     }
 
     pub(super) fn find(&self, prefix: Prefix) -> Option<u32> {
-        let slab = &self.slab;
-        let same = |at: u32| {
-            slab.get(at).is_some_and(|r| r.bits == prefix.bits() && r.len_bits == prefix.len_bits())
-        };
-        self.by_prefix.find(self.key.prefix(prefix), same)
+        let same = |at: u32| self.slab.get(at).is_some_and(|record| record.prefix() == prefix);
+        if !same(self.last_found.get()) {
+            self.last_found.set(self.by_prefix.find(self.key.prefix(prefix), same)?);
+        }
+        Some(self.last_found.get())
     }
 
     pub(super) fn get(&self, at: u32) -> Option<&Record> {
@@ -159,7 +157,7 @@ impl Records {
             _ if prefix.is_address() && self.registered.contains(prefix.bits()) => Vacancy::Taken,
             _ if self.reservations.overlap(prefix) => Vacancy::Taken,
             None => Vacancy::Vacant,
-            Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since),
+            Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since.get()),
             Some(_) => Vacancy::Taken,
         }
     }

@@ -1,6 +1,7 @@
 //! Questions about clients and their leases that the records alone can answer.
 
 use super::Records;
+use super::clients::{ClientRef, Subset};
 use crate::engine::leases::api::{IaRef, KnownLease};
 use leasehold_proto::host::Access;
 use leasehold_proto::lease::{Confirmation, LeaseState};
@@ -24,15 +25,13 @@ impl Records {
     /// free lease was last held by this IA and may be reassigned at any time.
     pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
         out.clear();
-        let (held, free) = self.held_and_free(ia);
-        out.extend(held.chain(free).map(|record| KnownLease {
-            is_reserved: self.is_reserved(record.prefix()),
-            ..record.known(ia.kind)
-        }));
+        for record in self.held(ia).chain(self.free(ia)) {
+            out.push(KnownLease { is_reserved: self.is_reserved(record.prefix()), ..record.known() });
+        }
         out.sort_unstable_by_key(|known| known.prefix);
     }
 
-    /// A client's Active leases on a link, with their bindings. Reads at most 64, newest IA first. `client_hash`
+    /// A client's Active leases on a link, with their bindings. Reads at most 64, newest first. `client_hash`
     /// comes from [`Records::client_hash`].
     pub(crate) fn leases_of_client(
         &self,
@@ -40,22 +39,21 @@ impl Records {
         duid: &[u8],
         client_hash: u64,
     ) -> impl Iterator<Item = (&BindingKey, KnownLease)> {
-        let held = self.held_by_client(link, duid, client_hash);
-        held.filter(|(_, record)| record.state() == LeaseState::Active)
-            .map(|(key, record)| (key, record.known(key.kind)))
+        let held = self.of_client(ClientRef { link, duid, hash: client_hash }, Subset::Held);
+        held.filter(|record| record.state() == LeaseState::Active)
+            .map(|record| (&record.binding, record.known()))
     }
 
     /// The current or most recent binding of an address or prefix, and the state of its lease.
     pub(crate) fn binding_and_state(&self, prefix: Prefix) -> Option<(&BindingKey, LeaseState)> {
-        let at = self.find(prefix)?;
-        let record = self.get(at)?;
+        let record = self.of(prefix)?;
         let state = match record.state() {
             // The store has already ended the lease, and this session's pending Decline does not stop it from being
             // freed. Once the earlier end is acknowledged, another client may get the address.
             LeaseState::Abandoned if record.store_state().awaits_freeing() => record.store_state(),
             state => state,
         };
-        Some((self.binding_of(at)?, state))
+        Some((&record.binding, state))
     }
 
     /// Whether a lease of one of these IAs has changed after log index `read`, in the store or locally.

@@ -1,24 +1,51 @@
-//! A lease record, and the binding and client that it belongs to.
+//! A lease record.
 //!
 //! Only the `records` module modifies its fields. The state, usage and extra fields affect the counts, so they must
 //! be changed through [`Records`](super::Records).
 
-use super::counts::{LeaseCounts, LeaseUse};
+use super::counts::{Category, LeaseUse};
+use super::hash::HashKey;
 use crate::engine::leases::api::KnownLease;
-use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, LeaseUpdate, StoredExtra, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, IaKind, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
+
+/// A cluster time in 48 bits, which last 8,900 years. The longest finite lifetime is 136 years, so any later time can
+/// only mean [`ClusterTime::NEVER`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct PackedTime([u8; 6]);
+
+impl PackedTime {
+    const NEVER: u64 = (1 << 48) - 1;
+
+    pub(super) fn get(self) -> ClusterTime {
+        let mut bytes = [0; 8];
+        bytes[..6].copy_from_slice(&self.0);
+        match u64::from_le_bytes(bytes) {
+            Self::NEVER => ClusterTime::NEVER,
+            ms => ClusterTime::from_millis(ms),
+        }
+    }
+
+    pub(super) fn set(&mut self, time: ClusterTime) {
+        self.0.copy_from_slice(&time.as_millis().min(Self::NEVER).to_le_bytes()[..6]);
+    }
+
+    pub(super) fn raise_to(&mut self, time: ClusterTime) {
+        self.set(self.get().max(time));
+    }
+}
 
 /// This frontend's view of an address or prefix.
 pub(in crate::engine::leases) struct Record {
-    pub(super) bits: u128,
+    prefix: Prefix,
     /// The latest expiry time promised to the client.
-    pub(super) valid_until: ClusterTime,
+    pub(super) valid_until: PackedTime,
     /// The expiry time that the store has acknowledged for this assignment.
-    pub(super) acked_until: ClusterTime,
+    pub(super) acked_until: PackedTime,
     /// When the client was last seen.
-    pub(super) contact: ClusterTime,
+    pub(super) contact: PackedTime,
     /// The version of the store's record as last read; 0 if the store is not known to have one.
     pub(super) version: LogIndex,
     /// The log index at which this assignment was created; sessions from then on may know of it (R2). 0 if this
@@ -27,17 +54,15 @@ pub(in crate::engine::leases) struct Record {
     /// Queue position of the record's update; 0 if none is queued.
     pub(super) dirty_at: u64,
     /// When the store's record entered its state. For a free lease, when it was freed.
-    pub(super) since: ClusterTime,
-    pub(super) extra: Option<LeaseExtra>,
-    pub(super) binding: u32,
-    pub(super) prev: u32,
-    pub(super) next: u32,
+    pub(super) since: PackedTime,
+    pub(super) extra: Option<StoredExtra>,
+    /// The current or most recent binding.
+    pub(super) binding: BindingKey,
     pub(super) pool: PoolId,
     pub(super) preferred: Lifetime,
     pub(super) valid: Lifetime,
     /// The load in which the record was last seen or changed.
     pub(super) load: u16,
-    pub(super) len_bits: u8,
     pub(super) state: LeaseState,
     pub(super) usage: LeaseUse,
     /// The last known state in the store. Meaningless while `version` is 0.
@@ -48,10 +73,45 @@ pub(in crate::engine::leases) struct Record {
     pub(super) promises_in_flight: u8,
 }
 
+// Millions of records are kept in memory. See docs/guides/planning.md.
+const _: () = assert!(size_of::<Option<Record>>() <= 160);
+
 impl Record {
+    /// A record that is not dirty and has no store version.
+    pub(super) fn new(prefix: Prefix, pool: PoolId, binding: BindingKey, state: LeaseState) -> Self {
+        Self {
+            prefix,
+            valid_until: PackedTime::default(),
+            acked_until: PackedTime::default(),
+            contact: PackedTime::default(),
+            version: LogIndex(0),
+            created: LogIndex(0),
+            dirty_at: 0,
+            since: PackedTime::default(),
+            extra: None,
+            binding,
+            pool,
+            preferred: Lifetime::ZERO,
+            valid: Lifetime::ZERO,
+            load: 0,
+            state,
+            usage: LeaseUse::New,
+            store_state: LeaseState::Free,
+            in_flight: 0,
+            promises_in_flight: 0,
+        }
+    }
+
+    pub(super) fn category(&self) -> Category {
+        Category { kind: self.binding.kind, state: self.state, usage: self.usage }
+    }
+
+    pub(super) fn client_hash(&self, key: HashKey) -> u64 {
+        key.client(self.binding.link, self.binding.duid.as_bytes())
+    }
+
     pub(in crate::engine::leases) fn prefix(&self) -> Prefix {
-        Prefix::containing(self.bits, u32::from(self.len_bits))
-            .expect("taken from a prefix: at most 128 bits")
+        self.prefix
     }
 
     pub(in crate::engine::leases) fn pool(&self) -> PoolId {
@@ -78,8 +138,16 @@ impl Record {
         }
     }
 
-    pub(in crate::engine::leases) fn extra(&self) -> Option<&LeaseExtra> {
+    pub(in crate::engine::leases) fn extra(&self) -> Option<&StoredExtra> {
         self.extra.as_ref()
+    }
+
+    /// Whether the extra fields are exactly these.
+    pub(in crate::engine::leases) fn has_extra(&self, extra: Option<&LeaseExtra>) -> bool {
+        match (&self.extra, extra) {
+            (Some(stored), Some(extra)) => stored.matches(extra),
+            (stored, extra) => stored.is_none() && extra.is_none(),
+        }
     }
 
     /// The log index at which this assignment was created; 0 if the store has not acknowledged it yet.
@@ -93,30 +161,30 @@ impl Record {
     }
 
     pub(in crate::engine::leases) fn valid_until(&self) -> ClusterTime {
-        self.valid_until
+        self.valid_until.get()
     }
 
     pub(in crate::engine::leases) fn acked_until(&self) -> ClusterTime {
-        self.acked_until
+        self.acked_until.get()
     }
 
     /// When the client was last seen.
     pub(in crate::engine::leases) fn contact(&self) -> ClusterTime {
-        self.contact
+        self.contact.get()
     }
 
-    pub(in crate::engine::leases) fn known(&self, kind: IaKind) -> KnownLease {
+    pub(in crate::engine::leases) fn known(&self) -> KnownLease {
         // To the client that refused it, the address appears quarantined.
         let is_refused = self.usage == LeaseUse::Refused && self.state.awaits_freeing();
         KnownLease {
             prefix: self.prefix(),
-            kind,
+            kind: self.binding.kind,
             pool: self.pool,
             state: if is_refused { LeaseState::Abandoned } else { self.state },
-            valid_until: self.valid_until,
+            valid_until: self.valid_until.get(),
             preferred: self.preferred,
             valid: self.valid,
-            acked_until: self.acked_until,
+            acked_until: self.acked_until.get(),
             is_reserved: false,
             confirmation: self.confirmation(),
         }
@@ -125,15 +193,15 @@ impl Record {
     /// Applies a new promise to the client, seen at `contact`.
     pub(in crate::engine::leases) fn extend(&mut self, promise: &Promise, contact: ClusterTime) {
         // If this Reply is lost, the client still relies on an earlier promise, which may be longer.
-        self.valid_until = self.valid_until.max(promise.valid_until);
+        self.valid_until.raise_to(promise.valid_until);
         self.preferred = promise.preferred;
         // Keep the assignment's longest lifetime, because the store's safety margin depends on it.
         self.valid = self.valid.max(promise.valid);
-        self.contact = contact;
+        self.contact.set(contact);
     }
 
     pub(in crate::engine::leases) fn set_contact(&mut self, contact: ClusterTime) {
-        self.contact = contact;
+        self.contact.set(contact);
     }
 
     /// Queue position of the record's update; 0 if none is queued.
@@ -149,35 +217,29 @@ impl Record {
     pub(in crate::engine::leases) fn start_update(
         &mut self,
         kind: UpdateKind,
-        binding: BindingKey,
         with_extra: bool,
     ) -> LeaseUpdate {
         self.in_flight = self.in_flight.saturating_add(1);
         if kind == UpdateKind::Promise {
             self.promises_in_flight = self.promises_in_flight.saturating_add(1);
         }
-        self.update(kind, binding, with_extra)
+        self.update(kind, with_extra)
     }
 
     /// The record as an update.
-    pub(in crate::engine::leases) fn update(
-        &self,
-        kind: UpdateKind,
-        binding: BindingKey,
-        with_extra: bool,
-    ) -> LeaseUpdate {
+    pub(in crate::engine::leases) fn update(&self, kind: UpdateKind, with_extra: bool) -> LeaseUpdate {
         LeaseUpdate {
             kind,
             prefix: self.prefix(),
             pool: self.pool,
-            binding,
-            valid_until: self.valid_until,
+            binding: self.binding.clone(),
+            valid_until: self.valid_until.get(),
             preferred: self.preferred,
             valid: self.valid,
             ack_until: ClusterTime::ZERO,
-            client_last_contact: self.contact,
+            client_last_contact: self.contact.get(),
             base_version: LogIndex(0),
-            extra: self.extra.clone().filter(|_| with_extra),
+            extra: self.extra().filter(|_| with_extra).map(StoredExtra::unpack),
         }
     }
 
@@ -196,27 +258,27 @@ impl Record {
     }
 }
 
-pub(super) struct Binding {
-    pub(super) key: BindingKey,
-    pub(super) client: u32,
-    pub(super) held: u32,
-    pub(super) free: u32,
-    /// The previous binding in the client's list.
-    pub(super) prev: u32,
-    pub(super) next: u32,
-}
-
-/// A client on a link. It always has at least one binding, which stores its link and DUID.
-pub(super) struct Client {
-    /// The newest binding of this client.
-    pub(super) first: u32,
-    pub(super) leases: LeaseCounts,
-}
-
 /// The promise and client details of a new lease.
 pub(in crate::engine::leases) struct NewAssignment<'h> {
     pub(in crate::engine::leases) pool: PoolId,
     pub(in crate::engine::leases) promise: &'h Promise,
     pub(in crate::engine::leases) contact: ClusterTime,
-    pub(in crate::engine::leases) extra: Option<LeaseExtra>,
+    pub(in crate::engine::leases) extra: Option<&'h LeaseExtra>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn packed_time_is_exact_or_never() {
+        let last = PackedTime::NEVER - 1;
+        for (ms, expected) in
+            [(0, 0), (1 << 42, 1 << 42), (last, last), (1 << 48, u64::MAX), (u64::MAX, u64::MAX)]
+        {
+            let mut time = PackedTime::default();
+            time.set(ClusterTime::from_millis(ms));
+            assert_eq!(time.get().as_millis(), expected);
+        }
+    }
 }

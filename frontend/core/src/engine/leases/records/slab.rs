@@ -1,6 +1,6 @@
 //! A slab with stable, reusable `u32` indexes.
 //!
-//! Indexes are half the size of pointers, which matters when a million leases link to each other. Values are stored
+//! Indexes are half the size of pointers, which matters in the hash tables of a million leases. Values are stored
 //! in chunks, so that growing never stalls packets by copying more than one chunk.
 
 /// The null index.

@@ -9,12 +9,12 @@ use leasehold_proto::types::Prefix;
 
 fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
     let lease = reservation.lease.as_deref().filter(|lease| lease.state == LeaseState::Active)?;
-    let relay = lease.extra.as_ref().filter(|extra| extra.reconfigure())?.relay()?;
+    let extra = lease.extra.as_ref().filter(|extra| extra.reconfigure() && extra.relay().is_some())?;
     Some(Acceptor {
         prefix: lease.prefix,
         pool: lease.pool,
         binding: &lease.binding,
-        relay,
+        extra: extra.clone(),
         contact: lease.client_last_contact,
         is_unreported: false,
     })
@@ -40,7 +40,7 @@ impl LeaseTable {
             prefix: record.prefix(),
             pool: record.pool(),
             binding: self.records.binding_of(at)?,
-            relay: extra.relay()?,
+            extra: Some(extra.unpack()).filter(|extra| extra.relay().is_some())?,
             contact: record.contact(),
             is_unreported: self.dirty.has_pending_promise(&self.records, at),
         })

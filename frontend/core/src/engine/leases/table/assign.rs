@@ -42,10 +42,7 @@ impl LeaseTable {
     ) -> Option<()> {
         let record = self.records.get_mut(at)?;
         record.extend(promise, contact);
-        let with_extra = extra.is_some() && record.extra() != extra.as_ref();
-        if with_extra {
-            self.records.set_extra(at, extra);
-        }
+        let with_extra = extra.is_some_and(|extra| self.records.set_extra(at, Some(&extra)));
         self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, promise.ack_until, with_extra);
         Some(())
     }
@@ -56,8 +53,8 @@ impl LeaseTable {
         self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ClusterTime::ZERO, false);
     }
 
-    pub(in crate::engine::leases) fn replace_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
-        self.records.set_extra(at, extra);
+    pub(in crate::engine::leases) fn replace_extra(&mut self, at: u32, extra: &LeaseExtra) {
+        self.records.set_extra(at, Some(extra));
         self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ClusterTime::ZERO, true);
     }
 

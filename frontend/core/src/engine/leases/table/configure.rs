@@ -78,8 +78,8 @@ impl LeaseTable {
     /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
     fn drop_reconfigure_key(&mut self, at: u32) {
         let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure());
-        if let Some(extra) = extra.map(|extra| extra.without_key()) {
-            self.records.set_extra(at, Some(extra));
+        if let Some(extra) = extra.map(|extra| extra.unpack().without_key()) {
+            self.records.set_extra(at, Some(&extra));
         }
     }
 
