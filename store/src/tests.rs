@@ -8,9 +8,8 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::tls::{Security, SecurityConfig};
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, FORMAT_VERSION};
+use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine};
 use leasehold_store_core::manager::ManagerSettings;
-use leasehold_store_core::row::Row;
 use leasehold_store_formats::export::{self, Export};
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{
@@ -72,19 +71,29 @@ fn machine_reloads_from_rows() {
     let applied = first.apply(1, 1, &bootstrap_entry());
     assert_eq!(applied.outcome.len(), 2);
     let mut second = replica();
-    second.replace(
-        Replica::load(
-            &mut applied
-                .rows
-                .iter()
-                .map(|(key, value)| Row { key: key.to_vec(), value: value.map(<[u8]>::to_vec) }),
-        )
-        .unwrap(),
-    );
+    let mut machine = Machine::default();
+    for (key, value) in applied.rows.iter().filter_map(|(key, value)| Some((key, value?))) {
+        Replica::load(&mut machine, key, value).unwrap();
+    }
+    Replica::finish_loading(&mut machine);
+    second.replace(machine);
     assert_eq!(second.machine.cluster(), Some(("berlin", 1)));
     assert!(second.machine.rows().eq(first.machine.rows()));
-    let invalid = Row { key: vec![99], value: Some(vec![1]) };
-    assert_eq!(Replica::load(&mut std::iter::once(invalid)).err().unwrap().key, vec![99]);
+    assert_eq!(Replica::load(&mut Machine::default(), &[99], &[1]).unwrap_err().key, vec![99]);
+}
+
+#[test]
+fn records_are_neither_unloaded_during_a_read_nor_read_while_unloaded() {
+    let mut replica = replica();
+    replica.apply(1, 1, &bootstrap_entry());
+    let reading = replica.keep_records().unwrap();
+    assert!(replica.unload().is_none());
+    drop(reading);
+    assert!(replica.unload().is_some());
+    assert!(replica.keep_records().is_err());
+    assert_eq!(replica.machine.cluster(), Some(("berlin", 1)), "the node must not look new");
+    replica.replace(Machine::default());
+    assert!(replica.keep_records().is_ok());
 }
 
 #[tokio::test]

@@ -49,10 +49,9 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<NodeData>, Di
 pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, DiskError> {
     // Read the mark before the rows, so that no entry is missed on a running node.
     let mut next = mark_of(state)?.applied.map_or(0, |id| id.index.saturating_add(1));
-    let mut rows = Vec::new();
-    for row in state.rows()? {
-        let (key, value) = row?;
-        rows.push((key.into_vec(), value.into_vec()));
+    let (mut reader, mut rows) = (state.rows()?, Vec::new());
+    while let Some((key, value)) = reader.read()? {
+        rows.push((key.to_vec(), value.to_vec()));
     }
     let mut entries = Vec::new();
     let mut log_error = None;

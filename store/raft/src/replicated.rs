@@ -5,14 +5,14 @@
 use std::sync::Arc;
 
 use leasehold_proto::v1::RaftLineage;
-use leasehold_store_core::row::{Row, RowError, Rows};
+use leasehold_store_core::row::{RowError, Rows};
 
 /// The result of applying one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedEntry<O> {
     /// The outcome for the proposer of the entry, if it was proposed on this node.
     pub outcome: O,
-    /// The rows that the entry changed. For duplicate keys, the last row wins.
+    /// The rows that the entry changed. For duplicate keys, the last row wins. Keys start with a non-zero byte.
     pub rows: Rows,
 }
 
@@ -39,14 +39,23 @@ pub trait Replicated: Send + 'static {
     fn apply(&mut self, log_index: u64, term: u64, payload: &[u8]) -> AppliedEntry<Self::Outcome>;
 
     /// The whole state of the state machine.
-    type State: Send + 'static;
+    type State: Default + Send + 'static;
 
-    /// Builds a state from rows, after a restart or from a received snapshot. Rows arrive in key order and all have a
-    /// value. The call blocks neither readers nor `apply`.
+    /// Adds a row to a new state, after a restart or from a received snapshot. Rows arrive in key order. Loading blocks
+    /// neither readers nor `apply`.
     ///
     /// # Errors
-    /// [`RowError`] identifies the invalid row.
-    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self::State, RowError>;
+    /// The row is invalid.
+    fn load(state: &mut Self::State, key: &[u8], value: &[u8]) -> Result<(), RowError>;
+
+    /// Called after the last row.
+    fn finish_loading(_state: &mut Self::State) {}
+
+    /// Gives up most of the state to make room for a snapshot, or declines. No entry is then applied before
+    /// [`Self::replace`], and the replica must keep its readers from seeing that data is missing.
+    fn unload(&mut self) -> Option<Self::State> {
+        None
+    }
 
     /// Replaces the state and returns the old one, which the caller drops in the background.
     fn replace(&mut self, state: Self::State) -> Self::State;

@@ -251,6 +251,26 @@ async fn heartbeat<R: Replicated>(
     Ok(append_response(&inner, result))
 }
 
+/// Loads a received snapshot in place of the current state, and hands it to openraft.
+async fn install<R: Replicated>(
+    inner: Arc<Inner<R>>,
+    transfer::Incoming { vote, meta, staging }: transfer::Incoming,
+) -> Result<v1::RaftSnapshotAnswer, Status> {
+    let (last, mark) = (meta.last_log_id, StateMark::installed(&meta));
+    inner.raft.with_state_machine(move |machine| machine.unload(last).boxed()).await.map_err(stopped)?;
+    let installed = async {
+        let received =
+            transfer::blocking(&inner.stop, move || Received::prepare::<R>(staging, &mark)).await?;
+        let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(received) };
+        inner.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)
+    }
+    .await;
+    if let Ok(Err(error)) = inner.raft.with_state_machine(|machine| machine.ensure_loaded().boxed()).await {
+        inner.stop.trigger(error.to_string());
+    }
+    Ok(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&installed?.vote)) })
+}
+
 type AppendResponses = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
 
 fn stopped(error: impl std::fmt::Display) -> Status {
@@ -341,12 +361,9 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             &inner.stop,
         )
         .await?;
-        let (staging, mark) = (incoming.staging, StateMark::installed(&incoming.meta));
-        let received =
-            transfer::blocking(&inner.stop, move || Received::prepare::<R>(staging, &mark)).await?;
-        let snapshot = Snapshot { meta: incoming.meta, snapshot: SnapshotData::Received(received) };
-        let response = inner.raft.install_full_snapshot(incoming.vote, snapshot).await.map_err(stopped)?;
-        Ok(Response::new(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&response.vote)) }))
+        // A task outlives this call, so the state does not stay unloaded if the leader disconnects.
+        let installing = tokio::spawn(install(Arc::clone(inner), incoming));
+        installing.await.map_err(stopped)?.map(Response::new)
     }
 
     async fn transfer_leader(

@@ -30,29 +30,43 @@ use crate::rocks::{DataDir, DiskLimits, LogDb, StateDb};
 use crate::state::apply::ReplicatedStateMachine;
 use crate::state::writer::StateWriter;
 use crate::stop::Stop;
-use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Types};
+use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Payload, Types};
 
-struct NoopReplica;
+/// Counts entries, and stores a row for each.
+#[derive(Default)]
+struct Counter(u64);
 
-impl Replicated for NoopReplica {
+impl Replicated for Counter {
     type Outcome = ();
-    type State = ();
+    type State = u64;
     const FORMAT: u32 = 1;
 
-    fn apply(&mut self, _: u64, _: u64, _: &[u8]) -> AppliedEntry<()> {
-        AppliedEntry { outcome: (), rows: Default::default() }
+    fn apply(&mut self, index: u64, _: u64, _: &[u8]) -> AppliedEntry<()> {
+        self.0 += 1;
+        AppliedEntry {
+            outcome: (),
+            rows: vec![Row { key: index.to_string().into(), value: Some(Vec::new()) }].into(),
+        }
     }
 
-    fn load(_: &mut dyn Iterator<Item = Row>) -> Result<(), RowError> {
+    fn load(count: &mut u64, _: &[u8], _: &[u8]) -> Result<(), RowError> {
+        *count += 1;
         Ok(())
     }
 
-    fn replace(&mut self, (): ()) {}
+    fn unload(&mut self) -> Option<u64> {
+        Some(self.replace(0))
+    }
+
+    fn replace(&mut self, count: u64) -> u64 {
+        std::mem::replace(&mut self.0, count)
+    }
 }
 
 /// Closes the databases early, because RocksDB aborts if one is closed during process exit.
 struct Guard {
     _dir: tempfile::TempDir,
+    replica: Arc<Mutex<Counter>>,
     writer: StateWriter,
     log: LogStore,
 }
@@ -68,7 +82,7 @@ struct Builder;
 
 /// Opens a log and a state machine in a temporary directory. With `synced`, the state machine does not wait for that
 /// log.
-fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<NoopReplica>) {
+fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Counter>) {
     let temporary = tempfile::tempdir().unwrap();
     let limits =
         DiskLimits { log_buffer_bytes: 1 << 20, state_buffer_bytes: 1 << 20, block_cache_bytes: 1 << 20 };
@@ -83,7 +97,7 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<NoopRep
     let stop = Stop::new();
     let log = LogStore::open(db, &dir, flushed.clone(), &stop, &DiskSpeed::new(), usize::MAX).unwrap().store;
     let writer = StateWriter::start(state, flushed, stop.clone(), None).unwrap();
-    let replica = Arc::new(Mutex::new(NoopReplica));
+    let replica = Arc::new(Mutex::new(Counter::default()));
     let progress = synced.map_or_else(
         || log.synced(),
         |next| {
@@ -93,15 +107,20 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<NoopRep
         },
     );
     let mark = StateMark::default();
-    let machine =
-        ReplicatedStateMachine::new(replica, mark, writer.clone(), dir, limits, progress, Arc::default());
-    (Guard { _dir: temporary, writer, log: log.clone() }, log, machine)
+    let machine = ReplicatedStateMachine::new(
+        Arc::clone(&replica),
+        mark,
+        writer.clone(),
+        dir,
+        limits,
+        progress,
+        Arc::default(),
+    );
+    (Guard { _dir: temporary, replica, writer, log: log.clone() }, log, machine)
 }
 
-impl StoreBuilder<Types, LogStore, ReplicatedStateMachine<NoopReplica>, Guard> for Builder {
-    async fn build(
-        &self,
-    ) -> Result<(Guard, LogStore, ReplicatedStateMachine<NoopReplica>), StorageError<Types>> {
+impl StoreBuilder<Types, LogStore, ReplicatedStateMachine<Counter>, Guard> for Builder {
+    async fn build(&self) -> Result<(Guard, LogStore, ReplicatedStateMachine<Counter>), StorageError<Types>> {
         // The suite applies entries that were never appended.
         Ok(open(Some(u64::MAX)))
     }
@@ -132,6 +151,22 @@ async fn log_is_never_purged_beyond_the_durable_state() {
 }
 
 #[tokio::test]
+async fn state_unloaded_for_a_snapshot_is_reloaded_if_an_entry_comes_first() {
+    let (guard, _, mut machine) = open(Some(u64::MAX));
+    let count = || guard.replica.lock().unwrap().0;
+    let id = |index| LogId::new(CommittedLeaderId::new(1), index);
+    let entry =
+        |index| Ok((Entry { log_id: id(index), payload: EntryPayload::Normal(Payload("x".into())) }, None));
+    machine.apply(stream::iter([0, 1, 2].map(entry))).await.unwrap();
+    machine.unload(Some(id(2))).await;
+    assert_eq!(count(), 3, "the snapshot is not newer");
+    machine.unload(Some(id(9))).await;
+    assert_eq!(count(), 0);
+    machine.apply(stream::iter([entry(3)])).await.unwrap();
+    assert_eq!(count(), 4);
+}
+
+#[tokio::test]
 async fn entry_is_not_applied_before_it_is_synced_locally() {
     let (_guard, mut log, mut machine) = open(None);
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
@@ -157,7 +192,7 @@ async fn append_stream_ends_when_its_responses_are_dropped() {
     drop(listener);
     let member = NodeAddress { name: "a".to_owned(), address: address.to_string() };
     let config = NodeConfig::new("berlin", "a", vec![member.clone()], dir.path().to_owned());
-    let replica = Arc::new(Mutex::new(NoopReplica));
+    let replica = Arc::new(Mutex::new(Counter::default()));
     let connector = connector("berlin".into(), Security::InsecureLoopback);
     let node = RaftNode::start(config.clone(), connector.clone(), replica).await.unwrap();
     let service = InterceptedService::new(node.service(), move |mut request: Request<()>| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::machine::{CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
-use leasehold_store_core::row::{Row, RowError};
+use leasehold_store_core::row::RowError;
 use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
 
 use super::Replica;
@@ -60,12 +60,27 @@ impl Replicated for Replica {
         AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
     }
 
-    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Machine, RowError> {
-        Machine::from_rows(&mut rows.filter_map(|row| row.value.map(|value| (row.key, value))))
+    fn load(machine: &mut Machine, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+        machine.load(key, value)
+    }
+
+    fn finish_loading(machine: &mut Machine) {
+        machine.finish_loading();
+    }
+
+    fn unload(&mut self) -> Option<Machine> {
+        // A deposed leader serves sessions until it notices. A new node has nothing to free.
+        if self.manager.is_leading() || self.machine.cluster().is_none() {
+            return None;
+        }
+        drop(self.records.take_if(|guard| !guard.is_shared())?);
+        self.search_index = SearchIndex::default();
+        Some(self.machine.take_records())
     }
 
     fn replace(&mut self, machine: Machine) -> Machine {
         let old = std::mem::replace(&mut self.machine, machine);
+        self.records.get_or_insert_default();
         self.last_unix_ms = 0;
         self.changed_leases = None;
         self.search_index = SearchIndex::default();

@@ -25,6 +25,7 @@ use leasehold_store_core::manager::{
     Token, TraceOutput,
 };
 use tokio::sync::{Notify, watch};
+use tonic::Status;
 
 use crate::clock;
 use crate::history::{Clocks, History};
@@ -44,6 +45,8 @@ const CLOCK_BEHIND_MAX_MS: u64 = 60_000;
 /// The machine, session manager and connections of one node.
 pub(crate) struct Replica {
     pub(crate) machine: Machine,
+    /// `None` while the machine's records are unloaded.
+    records: Option<RecordsGuard>,
     pub(crate) manager: SessionManager,
     pub(crate) states: RelationshipStates,
     pub(crate) full_pools: FullPools,
@@ -87,6 +90,17 @@ pub(crate) struct Replica {
     fatal_error: watch::Sender<Option<String>>,
 }
 
+/// See [`Replica::keep_records`].
+#[derive(Clone, Default)]
+#[must_use]
+pub(crate) struct RecordsGuard(Arc<()>);
+
+impl RecordsGuard {
+    fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+}
+
 /// The replica as shared by the services. It is locked only briefly.
 pub(crate) type SharedReplica = Arc<Mutex<Replica>>;
 
@@ -100,6 +114,7 @@ impl Replica {
     pub(crate) fn new(settings: ManagerSettings, wake: Arc<Notify>) -> Self {
         Self {
             machine: Machine::default(),
+            records: Some(RecordsGuard::default()),
             manager: SessionManager::new(settings),
             states: RelationshipStates::default(),
             full_pools: FullPools::default(),
@@ -129,6 +144,12 @@ impl Replica {
             next_wake: LocalTime::NEVER,
             fatal_error: watch::Sender::new(None),
         }
+    }
+
+    /// Keeps leases, registrations, hosts and names from being unloaded for a snapshot. Whatever reads them on a
+    /// follower needs the guard, or it might report that there are none.
+    pub(crate) fn keep_records(&self) -> Result<RecordsGuard, Status> {
+        self.records.clone().ok_or_else(|| Status::unavailable("this node is loading a snapshot"))
     }
 
     /// Receives the reason if an entry cannot be applied.

@@ -102,7 +102,7 @@ impl ExportReport {
             incarnation: header.incarnation,
             applied_index: header.applied_index,
             network_version: machine.network().map_or(0, |network| network.version),
-            leases: machine.leases_from(std::ops::Bound::Unbounded).count() as u64,
+            leases: machine.lease_count() as u64,
             log_error: None,
             history: None,
         }
@@ -140,9 +140,17 @@ pub fn check(file: &Path) -> Result<ExportReport, ExportError> {
 }
 
 fn verify(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> {
-    let mut rows = Vec::new();
-    let mut reader = Reader::open(file, |row| rows.push((row.key, row.value)))?;
-    let mut report = ExportReport::of(reader.header.clone(), &Machine::from_rows(&mut rows.into_iter())?);
+    let (mut machine, mut loaded) = (Machine::default(), Ok(()));
+    // Damage must be reported as such, and must not reach the machine.
+    let mut reader = Reader::open(file, drop)?;
+    Reader::open(file, |row| {
+        if loaded.is_ok() {
+            loaded = machine.load(&row.key, &row.value);
+        }
+    })?;
+    loaded?;
+    machine.finish_loading();
+    let mut report = ExportReport::of(reader.header.clone(), &machine);
     if reader.has_history() {
         let history = report.history.insert(HistoryReport::default());
         while let Some(page) = reader.next_page()? {

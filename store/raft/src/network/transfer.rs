@@ -68,7 +68,9 @@ fn send_chunks(
         return Ok(());
     }
     let (mut rows, mut bytes, mut count, mut is_open) = (Vec::new(), 0_usize, 0_u64, true);
-    checkpoint.db.scan(|key, value| {
+    let db = checkpoint.open()?;
+    let mut reader = db.rows()?;
+    while is_open && let Some((key, value)) = reader.read()? {
         bytes = bytes.saturating_add(key.len()).saturating_add(value.len());
         rows.push(v1::RaftSnapshotRow { key: key.to_vec(), value: value.to_vec() });
         count += 1;
@@ -76,8 +78,7 @@ fn send_chunks(
             bytes = 0;
             is_open = put(Part::Rows(v1::RaftSnapshotRows { rows: std::mem::take(&mut rows) }));
         }
-        is_open
-    })?;
+    }
     if is_open && (rows.is_empty() || put(Part::Rows(v1::RaftSnapshotRows { rows }))) {
         put(Part::End(v1::RaftSnapshotEnd { rows: count }));
     }
@@ -119,11 +120,10 @@ pub(crate) async fn receive(
                     if last_key.as_ref().is_some_and(|last| *last >= row.key) {
                         return Err(bad("rows are not in key order"));
                     }
-                    last_key = Some(row.key.clone());
+                    last_key.get_or_insert_default().clone_from(&row.key);
                     count += 1;
                 }
-                let rows = rows.rows.into_iter().map(|row| (row.key, row.value)).collect();
-                staging = blocking(stop, move || staging.add(rows).map(|()| staging)).await?;
+                staging = blocking(stop, move || staging.add(rows.rows).map(|()| staging)).await?;
             }
             Part::End(end) if end.rows == count => return Ok(Incoming { vote, meta, staging }),
             Part::End(end) => return Err(bad(&format!("received {count} rows, expected {}", end.rows))),

@@ -3,12 +3,10 @@
 //! Point-in-time recovery drops a torn tail of the write-ahead log, which can contain only unsynced writes, and
 //! allows log files to be recycled. All columns of a database are flushed together, so none is ahead of another after
 //! a crash.
-//!
-//! Disabling compression (of level 0 or of the Raft log) or the state database's write-ahead log does not improve
-//! throughput in `make bench`.
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, MemtableFactory, Options, ReadOptions,
+    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode, MemtableFactory, Options,
+    ReadOptions, UniversalCompactOptions,
 };
 
 const MIB: usize = 1 << 20;
@@ -27,7 +25,7 @@ pub struct DiskLimits {
 
 impl Default for DiskLimits {
     fn default() -> Self {
-        Self { log_buffer_bytes: 64 * MIB, state_buffer_bytes: 64 * MIB, block_cache_bytes: 32 * MIB }
+        Self { log_buffer_bytes: 16 * MIB, state_buffer_bytes: 16 * MIB, block_cache_bytes: 4 * MIB }
     }
 }
 
@@ -51,6 +49,7 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     options.set_max_total_wal_size(u64::try_from(buffer_bytes).unwrap_or(u64::MAX).saturating_mul(2));
     options.set_max_background_jobs(2);
     options.set_max_open_files(512);
+    options.set_max_file_opening_threads(1);
     options.set_bytes_per_sync(u64::try_from(MIB).unwrap_or(u64::MAX));
     // Bound RocksDB's diagnostic log.
     options.set_keep_log_file_num(2);
@@ -76,8 +75,17 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
 pub(crate) fn write_heavy(column: &mut Options) {
     // A vector sorted once at flush is cheaper than a skip list searched for each row.
     column.set_memtable_factory(MemtableFactory::Vector);
-    // Every file spans the whole key space, so each compaction rewrites the next level. Compact half as often.
-    column.set_level_zero_file_num_compaction_trigger(8);
+    // Every file spans the whole key space, so levelled compaction would rewrite a level for each few files. Merge
+    // runs of similar size instead, and everything once it has doubled, since a restart reads outdated rows too.
+    let mut compaction = UniversalCompactOptions::default();
+    compaction.set_max_size_amplification_percent(100);
+    compaction.set_size_ratio(50);
+    column.set_compaction_style(DBCompactionStyle::Universal);
+    column.set_universal_compaction_options(&compaction);
+    column.set_level_zero_file_num_compaction_trigger(16);
+    // New files pile up while ten million rows are merged.
+    column.set_level_zero_slowdown_writes_trigger(96);
+    column.set_level_zero_stop_writes_trigger(128);
 }
 
 /// Options for a scan that should not fill the block cache.

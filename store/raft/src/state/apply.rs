@@ -3,6 +3,9 @@
 //!
 //! Each entry is applied once, and only after it is durable in this node's log. Snapshots are installed atomically,
 //! so the in-memory state, the state database and its mark stay consistent.
+//!
+//! To avoid holding two states, the old one is unloaded before a received snapshot is loaded. If Raft then does not
+//! install that snapshot, the old state is reloaded from the state database.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -40,8 +43,8 @@ impl Disk {
     /// Checkpoints the applied state and makes the result the current snapshot. Blocks.
     fn make_checkpoint(&self) -> Result<Arc<Checkpoint>, DiskError> {
         let path = self.dir.new_snapshot();
-        self.writer.checkpoint(&path)?;
-        let checkpoint = Arc::new(Checkpoint::open(path, &self.limits)?);
+        let mark = self.writer.checkpoint(&path)?;
+        let checkpoint = Arc::new(Checkpoint::new(path, mark, self.limits));
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let newer = current.as_ref().is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
         let old = newer.then(|| current.replace(Arc::clone(&checkpoint)));
@@ -56,6 +59,7 @@ impl Disk {
 pub(crate) struct ReplicatedStateMachine<R> {
     replica: Arc<Mutex<R>>,
     mark: StateMark,
+    is_unloaded: bool,
     disk: Disk,
     synced: Synced,
     fetches: Arc<Fetches>,
@@ -73,7 +77,33 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
         fetches: Arc<Fetches>,
     ) -> Self {
         let disk = Disk { writer, dir, limits, current: Arc::default() };
-        Self { replica, mark, disk, synced, fetches }
+        Self { replica, mark, is_unloaded: false, disk, synced, fetches }
+    }
+
+    /// Frees the state if a snapshot that ends with `last` is newer.
+    pub(crate) async fn unload(&mut self, last: Option<LogId>) {
+        if self.is_unloaded || last <= self.mark.applied {
+            return;
+        }
+        let old = self.replica.lock().unwrap_or_else(PoisonError::into_inner).unload();
+        self.is_unloaded = old.is_some();
+        drop(tokio::task::spawn_blocking(move || drop(old)).await);
+    }
+
+    /// Undoes [`Self::unload`], unless a snapshot has been installed since.
+    pub(crate) async fn ensure_loaded(&mut self) -> Result<(), io::Error> {
+        if self.is_unloaded {
+            let writer = self.disk.writer.clone();
+            let load = move || -> Result<R::State, io::Error> {
+                let db =
+                    writer.current_db()?.ok_or_else(|| io::Error::other("the state database is closed"))?;
+                Ok(snapshot::load::<R>(&db)?)
+            };
+            let state = blocking(load).await?;
+            snapshot::install_state(&self.replica, state);
+            self.is_unloaded = false;
+        }
+        Ok(())
     }
 
     /// Replaces the whole state with a snapshot. Blocks.
@@ -86,7 +116,7 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
         let received = match data {
             SnapshotData::Received(received) => received,
             SnapshotData::Checkpoint(checkpoint) => {
-                let copy = StagingDb::copy_of(&checkpoint.db, disk.dir.new_state(), &disk.limits)?;
+                let copy = StagingDb::copy_of(&checkpoint.open()?, disk.dir.new_state(), &disk.limits)?;
                 Received::prepare::<R>(copy, mark)?
             }
         };
@@ -123,6 +153,7 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
+        self.ensure_loaded().await?;
         while let Some((entry, responder)) = entries.try_next().await? {
             let id = entry.log_id;
             self.synced.wait_for(id.index).await?;
@@ -168,7 +199,7 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
         let mark = StateMark::installed(meta);
         let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
         blocking(move || Self::install(&replica, &disk, &new, snapshot)).await?;
-        self.mark = mark;
+        (self.mark, self.is_unloaded) = (mark, false);
         Ok(())
     }
 

@@ -8,9 +8,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use leasehold_store_core::row::{Row, RowError};
+use leasehold_proto::v1::RaftSnapshotRow;
+use leasehold_store_core::row::RowError;
 
-use super::writer::mark_of;
 use crate::codec::StateMark;
 use crate::replicated::Replicated;
 use crate::rocks::{DiskError, DiskLimits, StateDb};
@@ -35,7 +35,10 @@ pub(crate) struct Received {
 
 impl Received {
     /// Writes the mark and loads the state. Blocks.
-    pub(crate) fn prepare<R: Replicated>(staging: StagingDb, mark: &StateMark) -> Result<Self, LoadError> {
+    pub(crate) fn prepare<R: Replicated>(
+        mut staging: StagingDb,
+        mark: &StateMark,
+    ) -> Result<Self, LoadError> {
         staging.finish(mark)?;
         let state = Box::new(load::<R>(&staging.db)?);
         Ok(Self { staging, state })
@@ -45,28 +48,30 @@ impl Received {
 impl std::fmt::Debug for SnapshotData {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Checkpoint(checkpoint) => write!(f, "checkpoint in {}", checkpoint.db.path().display()),
+            Self::Checkpoint(checkpoint) => write!(f, "checkpoint in {}", checkpoint.dir.0.display()),
             Self::Received(received) => write!(f, "received into {}", received.staging.db.path().display()),
         }
     }
 }
 
-/// A checkpoint of the state database.
+/// A checkpoint of the state database. It is opened only to be sent, which most never are.
 pub(crate) struct Checkpoint {
-    /// Declared before the directory guard, so that it is closed before the directory is removed.
-    pub(crate) db: StateDb,
-    _dir: DirGuard,
+    dir: DirGuard,
+    limits: DiskLimits,
     /// Which part of the log the checkpoint covers.
     pub(crate) meta: SnapshotMeta,
 }
 
 impl Checkpoint {
-    /// Opens the checkpoint that was made in `path`. Blocks.
-    pub(crate) fn open(path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
-        let db = StateDb::open(&path, limits)?;
-        let mark = mark_of(&db)?;
+    /// Takes ownership of the checkpoint that was made in `path`.
+    pub(crate) fn new(path: PathBuf, mark: StateMark, limits: DiskLimits) -> Self {
         let meta = SnapshotMeta { last_log_id: mark.applied, last_membership: mark.membership };
-        Ok(Self { db, _dir: DirGuard(path), meta })
+        Self { dir: DirGuard(path), limits, meta }
+    }
+
+    /// Blocks.
+    pub(crate) fn open(&self) -> Result<StateDb, DiskError> {
+        StateDb::open_read_only(&self.dir.0, &self.limits)
     }
 }
 
@@ -75,47 +80,56 @@ pub(crate) struct StagingDb {
     /// Declared before the directory guard, so that it is closed before the directory is removed.
     db: StateDb,
     dir: DirGuard,
+    pending: Vec<RaftSnapshotRow>,
+    pending_bytes: usize,
 }
 
 impl StagingDb {
     /// Creates an empty state database in the new directory `path`. Blocks.
     pub(crate) fn create(path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
-        Ok(Self { db: StateDb::open(&path, limits)?, dir: DirGuard(path) })
+        Ok(Self {
+            db: StateDb::open(&path, limits)?,
+            dir: DirGuard(path),
+            pending: Vec::new(),
+            pending_bytes: 0,
+        })
     }
 
     /// Creates a database with a copy of the rows of `source`. Blocks.
     pub(crate) fn copy_of(source: &StateDb, path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
-        const BATCH_ROWS: usize = 1_000;
-        let staging = Self::create(path, limits)?;
-        let mut rows = source.rows()?;
-        loop {
-            let batch: Vec<(Vec<u8>, Vec<u8>)> = rows
-                .by_ref()
-                .take(BATCH_ROWS)
-                .map(|row| row.map(|(key, value)| (key.into_vec(), value.into_vec())))
-                .collect::<Result<_, _>>()?;
-            if batch.is_empty() {
-                return Ok(staging);
-            }
-            staging.add(batch)?;
+        let (mut staging, mut rows) = (Self::create(path, limits)?, source.rows()?);
+        while let Some((key, value)) = rows.read()? {
+            staging.add(vec![RaftSnapshotRow { key: key.to_vec(), value: value.to_vec() }])?;
         }
+        Ok(staging)
     }
 
-    /// Adds rows. Blocks.
-    pub(crate) fn add(&self, rows: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), DiskError> {
-        self.db.fill(rows)
+    /// Adds the next rows in key order. Blocks.
+    pub(crate) fn add(&mut self, rows: Vec<RaftSnapshotRow>) -> Result<(), DiskError> {
+        self.pending_bytes +=
+            rows.iter().map(|row| size_of_val(row) + row.key.len() + row.value.len()).sum::<usize>();
+        self.pending.extend(rows);
+        if self.pending_bytes < self.db.batch_bytes() { Ok(()) } else { self.write_pending() }
+    }
+
+    fn write_pending(&mut self) -> Result<(), DiskError> {
+        if std::mem::take(&mut self.pending_bytes) == 0 {
+            return Ok(());
+        }
+        let rows = std::mem::take(&mut self.pending);
+        self.db.ingest(rows.iter().map(|row| (&row.key[..], Some(&row.value[..]))))
     }
 
     /// Writes the mark and syncs everything. Blocks.
-    pub(crate) fn finish(&self, mark: &StateMark) -> Result<(), DiskError> {
-        self.db.flush()?;
+    fn finish(&mut self, mark: &StateMark) -> Result<(), DiskError> {
+        self.write_pending()?;
         self.db.write([], &mark.encode())?;
         self.db.flush()
     }
 
     /// Returns the database for installation and disarms the directory guard.
     pub(crate) fn keep(self) -> StateDb {
-        let Self { db, mut dir } = self;
+        let Self { db, mut dir, .. } = self;
         dir.0.clear();
         db
     }
@@ -165,21 +179,12 @@ impl From<LoadError> for std::io::Error {
 
 /// Loads the state from the rows of `db`. Blocks.
 pub(crate) fn load<R: Replicated>(db: &StateDb) -> Result<R::State, LoadError> {
-    let mut failed = None;
-    let mut rows = db.rows()?.map_while(|row| match row {
-        Ok((key, value)) => Some(Row { key: key.into_vec(), value: Some(value.into_vec()) }),
-        Err(error) => {
-            failed = Some(error);
-            None
-        }
-    });
-    let loaded = R::load(&mut rows);
-    drop(rows);
-    // A read error takes precedence, since it explains any rows that the state machine found missing.
-    match failed {
-        Some(error) => Err(error.into()),
-        None => Ok(loaded?),
+    let (mut state, mut rows) = (R::State::default(), db.rows()?);
+    while let Some((key, value)) = rows.read()? {
+        R::load(&mut state, key, value)?;
     }
+    R::finish_loading(&mut state);
+    Ok(state)
 }
 
 /// Replaces the state completely, so a poisoned lock does not matter.

@@ -1,7 +1,7 @@
 //! The background thread that writes changed rows to the state database.
 //!
 //! An entry's rows and mark are never split across batches, so the database always reflects a prefix of the log.
-//! Applying entries does not wait for the disk unless more than [`PENDING_BYTES`] are pending. Nothing is written
+//! Applying entries does not wait for the disk unless a full batch is pending. Nothing is written
 //! after a failure.
 
 use std::path::Path;
@@ -18,10 +18,9 @@ use crate::replicated::SideRecord;
 use crate::rocks::{DiskError, StateDb};
 use crate::stop::Stop;
 
-/// Backlog at which applying entries blocks.
-const PENDING_BYTES: usize = 32 << 20;
-/// Pause between batches. The side record is synced before each batch and must not starve the log of disk time.
-const PAUSE: Duration = Duration::from_millis(200);
+/// Pause between batches that are not full. After a crash, a node shows the state of its last batch until there is a
+/// leader.
+const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 struct Pending {
@@ -38,6 +37,7 @@ struct Shared {
     /// to a replacement database.
     db: Mutex<Option<Arc<StateDb>>>,
     pending: Mutex<Pending>,
+    batch_bytes: usize,
     wake: Condvar,
     drained: Notify,
     flushed: Flushed,
@@ -60,6 +60,7 @@ impl StateWriter {
         side: Option<Arc<dyn SideRecord>>,
     ) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
+            batch_bytes: db.batch_bytes(),
             db: Mutex::new(Some(Arc::new(db))),
             pending: Mutex::default(),
             wake: Condvar::new(),
@@ -75,7 +76,7 @@ impl StateWriter {
 
     /// Queues the rows that one entry changed. Waits while the backlog is full.
     pub(crate) async fn push(&self, rows: Rows, mark: StateMark) -> Result<(), DiskError> {
-        // Call `notified` before the check so that no wake-up is missed. Each iteration waits for one write.
+        // Call `notified` before the check so that no wake-up is missed. Each iteration waits for the writer.
         loop {
             let drained = self.shared.drained.notified();
             {
@@ -84,7 +85,7 @@ impl StateWriter {
                     return Err(error.clone());
                 }
                 // With nothing pending, no write would end the wait.
-                if pending.mark.is_none() || pending.bytes < PENDING_BYTES && !self.shared.is_side_behind() {
+                if pending.mark.is_none() || !self.shared.is_urgent(&pending) {
                     pending.bytes += rows.size();
                     pending.rows.push(rows);
                     // Interrupt the thread's pause only if the write is urgent.
@@ -99,8 +100,8 @@ impl StateWriter {
         }
     }
 
-    /// Writes and syncs pending rows, then creates a checkpoint in `target`. Blocks.
-    pub(crate) fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
+    /// Writes and syncs pending rows, then creates a checkpoint in `target` and returns its mark. Blocks.
+    pub(crate) fn checkpoint(&self, target: &Path) -> Result<StateMark, DiskError> {
         let guard = self.shared.db();
         let Some(db) = guard.as_ref() else {
             let detail = "the state database is closed".to_owned();
@@ -112,7 +113,8 @@ impl StateWriter {
         };
         self.shared.write_pending(db)?;
         self.shared.flush(db)?;
-        db.checkpoint(target)
+        db.checkpoint(target)?;
+        mark_of(db)
     }
 
     /// Writes pending rows and returns the database. Blocks.
@@ -165,13 +167,9 @@ impl Shared {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_side_behind(&self) -> bool {
-        self.side.as_ref().is_some_and(|side| side.is_behind())
-    }
-
-    /// Whether applying entries will soon block unless pending rows are written.
+    /// Whether the next entry has to wait for the writer.
     fn is_urgent(&self, pending: &Pending) -> bool {
-        pending.bytes >= PENDING_BYTES / 2 || self.is_side_behind()
+        pending.bytes >= self.batch_bytes || self.side.as_ref().is_some_and(|side| side.is_behind())
     }
 
     fn run(&self) {
@@ -213,6 +211,7 @@ impl Shared {
             pending.bytes = 0;
             (std::mem::take(&mut pending.rows), pending.mark.take())
         };
+        self.drained.notify_waiters();
         if let Some(side) = &self.side {
             side.save();
         }

@@ -23,6 +23,7 @@ pub(crate) struct Counter {
     pub(crate) total: u64,
     pub(crate) chain: u64,
     slots: BTreeMap<u64, u64>,
+    last_loaded: Vec<u8>,
     /// The total right after the last restore.
     pub(crate) restored: u64,
     pub(crate) restores: u32,
@@ -96,32 +97,33 @@ impl Replicated for Counter {
         AppliedEntry { outcome: self.total, rows: rows.into() }
     }
 
-    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self, RowError> {
-        let mut state = Self::default();
-        let mut last = None;
-        for row in rows {
-            assert!(last < Some(row.key.clone()), "rows come in key order");
-            last = Some(row.key.clone());
-            if row.key == b"unknown" {
-                return Err(RowError { key: row.key, detail: "format 4 is not this program's 3".into() });
-            }
-            let value = row.value.expect("restored rows have values");
-            let number = |at: usize| u64::from_be_bytes(value[at..at + 8].try_into().unwrap());
-            if row.key == b"total" {
-                (state.total, state.chain) = (number(0), number(8));
-            } else if row.key.starts_with(BULK) {
-                state.bulk.insert(row.key, value);
-            } else {
-                let slot = String::from_utf8(row.key[5..].to_vec()).unwrap().parse().unwrap();
-                state.slots.insert(slot, number(0));
-            }
+    fn load(state: &mut Self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+        assert!(*state.last_loaded < *key, "rows come in key order");
+        state.last_loaded = key.to_vec();
+        let number = |at: usize| u64::from_be_bytes(value[at..at + 8].try_into().unwrap());
+        if key == b"unknown" {
+            return Err(RowError { key: key.to_vec(), detail: "format 4 is not this program's 3".into() });
+        } else if key == b"total" {
+            (state.total, state.chain) = (number(0), number(8));
+        } else if key.starts_with(BULK) {
+            state.bulk.insert(key.to_vec(), value.to_vec());
+        } else {
+            state.slots.insert(str::from_utf8(&key[5..]).unwrap().parse().unwrap(), number(0));
         }
+        Ok(())
+    }
+
+    fn finish_loading(state: &mut Self) {
         state.restored = state.total;
         std::thread::sleep(Duration::from_millis(LOAD_DELAY_MS.load(Ordering::Relaxed)));
         if std::env::var("LEASEHOLD_CONTRACT_RECOVER").is_err() {
             state.check();
         }
-        Ok(state)
+    }
+
+    fn unload(&mut self) -> Option<Self> {
+        let restores = self.restores;
+        Some(std::mem::replace(self, Self { restores, ..Self::default() }))
     }
 
     fn replace(&mut self, state: Self) -> Self {

@@ -254,7 +254,7 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
                 let keep = length * cut / 5;
                 fs::OpenOptions::new().write(true).open(log).unwrap().set_len(keep).unwrap();
             }
-            // `Counter::load` checks that the rows match a log prefix.
+            // `Counter::finish_loading` checks that the rows match a log prefix.
             let running = start(config("a", &single_node(), copy.path())).await.unwrap();
             let restored = running.counter.lock().unwrap().restored;
             wait_for_leader(&running).await;

@@ -90,16 +90,12 @@ fn send_state(
 ) -> Result<Encoder, Status> {
     let state =
         node.state_db().map_err(|e| failed(&e))?.ok_or_else(|| errors::stopped("shutdown requested"))?;
-    let mut rows = state.rows().map_err(|e| failed(&e))?.peekable();
-    let header = match rows.peek() {
-        Some(Ok((_, first))) => header_of(first),
-        Some(Err(error)) => return Err(failed(error)),
-        None => None,
-    };
-    let header = header.ok_or_else(|| Status::unavailable("this node has not joined a cluster yet"))?;
-    let mut encoder = Encoder::new(&header, has_history);
-    for row in rows {
-        let (key, value) = row.map_err(|e| failed(&e))?;
+    let mut rows = state.rows().map_err(|e| failed(&e))?;
+    let not_joined = || Status::unavailable("this node has not joined a cluster yet");
+    let (key, value) = rows.read().map_err(|e| failed(&e))?.ok_or_else(not_joined)?;
+    let mut encoder = Encoder::new(&header_of(value).ok_or_else(not_joined)?, has_history);
+    encoder.push(key.into(), value.into());
+    while let Some((key, value)) = rows.read().map_err(|e| failed(&e))? {
         encoder.push(key.into(), value.into());
         flush(&mut encoder, CHUNK_BYTES, chunks)?;
     }

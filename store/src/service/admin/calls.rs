@@ -31,19 +31,20 @@ impl Admin for AdminService {
     type BackupStream = ReceiverStream<Result<BackupPiece, Status>>;
 
     async fn status(&self, request: Request<StatusRequest>) -> RpcResult<StatusAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         Ok(Response::new(self.summary().await))
     }
 
     async fn list_leases(&self, request: Request<ListLeasesRequest>) -> RpcResult<Leases> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         let filter = Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
-        let chunks = leases::stream(Arc::clone(&self.replica), filter);
+        let chunks = leases::stream(Arc::clone(&self.replica), records, filter);
         Ok(Response::new(Box::pin(chunks)))
     }
 
     async fn page_leases(&self, request: Request<PageLeasesRequest>) -> RpcResult<PageLeasesAnswer> {
         let caller = require_role(&request, &Role::READERS)?;
+        let _records = lock(&self.replica).keep_records()?;
         self.page(request.into_inner(), caller).await.map(Response::new)
     }
 
@@ -53,12 +54,12 @@ impl Admin for AdminService {
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> RpcResult<SearchAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         self.handle_search(request.get_ref()).await.map(Response::new)
     }
 
     async fn list_frontends(&self, request: Request<ListFrontendsRequest>) -> RpcResult<ListFrontendsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         let replica = lock(&self.replica);
         let names = replica
             .machine
@@ -72,7 +73,7 @@ impl Admin for AdminService {
     }
 
     async fn list_ranges(&self, request: Request<ListRangesRequest>) -> RpcResult<ListRangesAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         self.ranges(&request.get_ref().pool).await.map(Response::new)
     }
 
@@ -164,12 +165,12 @@ impl Admin for AdminService {
     }
 
     async fn list_conflicts(&self, request: Request<ListConflictsRequest>) -> RpcResult<ListConflictsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         Ok(Response::new(self.conflicts(request.get_ref().after)))
     }
 
     async fn list_pools(&self, request: Request<ListPoolsRequest>) -> RpcResult<ListPoolsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         Ok(Response::new(pools::pools(&lock(&self.replica))))
     }
 
@@ -205,7 +206,7 @@ impl Admin for AdminService {
     }
 
     async fn find_holdings(&self, request: Request<FindHoldingsRequest>) -> RpcResult<FindHoldingsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         self.assignments(request.into_inner()).await.map(Response::new)
     }
 
@@ -231,7 +232,7 @@ impl Admin for AdminService {
     }
 
     async fn list_hosts(&self, request: Request<ListHostsRequest>) -> RpcResult<ListHostsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         hosts::page(&lock(&self.replica).machine, request.get_ref()).map(Response::new)
     }
 
@@ -262,7 +263,7 @@ impl Admin for AdminService {
         &self,
         request: Request<ListReservationWaitsRequest>,
     ) -> RpcResult<ListReservationWaitsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         reservations::waits(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
@@ -277,7 +278,7 @@ impl Admin for AdminService {
     }
 
     async fn list_names(&self, request: Request<ListNamesRequest>) -> RpcResult<ListNamesAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         super::names::page(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
@@ -292,7 +293,7 @@ impl Admin for AdminService {
         &self,
         request: Request<ListRegistrationsRequest>,
     ) -> RpcResult<ListRegistrationsAnswer> {
-        self.prepare_read(&request, request.get_ref().stale).await?;
+        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
         let replica = lock(&self.replica);
         let filter = registrations::Filter::of(request.get_ref(), &replica)?;
         Ok(Response::new(registrations::page(&replica, &filter)))

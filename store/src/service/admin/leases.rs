@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::scan::{Filter, SCAN_LIMIT, lease_covering};
 use super::{AdminService, view};
-use crate::replica::{SharedReplica, lock};
+use crate::replica::{RecordsGuard, SharedReplica, lock};
 use crate::search::{Record, leases_above, table_starts};
 
 impl AdminService {
@@ -23,6 +23,7 @@ impl AdminService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.ensure_current(request.stale).await?;
         let replica = lock(&self.replica);
+        let _records = replica.keep_records()?;
         let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
             let address = Ipv6Addr::from_bits(address);
             Status::not_found(format!(
@@ -58,6 +59,7 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filte
 /// The state of a list that is being sent.
 struct Listing {
     replica: SharedReplica,
+    _records: RecordsGuard,
     filter: Filter,
     /// `None` at the end.
     after: Option<RecordKey>,
@@ -67,10 +69,11 @@ struct Listing {
 /// Streams the matching leases in prefix order.
 pub(super) fn stream(
     replica: SharedReplica,
+    records: RecordsGuard,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
     let start = filter.after.map(RecordKey::Lease).max(Some(table_starts()[0]));
-    let listing = Listing { replica, filter, after: start, ready: VecDeque::new() };
+    let listing = Listing { replica, _records: records, filter, after: start, ready: VecDeque::new() };
     stream::unfold(listing, |mut listing| async move {
         // Each iteration advances the scan, so the loop ends.
         while listing.ready.is_empty()

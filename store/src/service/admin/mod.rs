@@ -47,7 +47,7 @@ use tonic::{Request, Status};
 use super::audit::AuditedCall;
 use super::redirect::not_leader;
 use crate::proposal::AdminCommand;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{RecordsGuard, Replica, SharedReplica, lock};
 
 /// How long a quorum may take to confirm a read or to commit a change.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -83,6 +83,16 @@ impl AdminService {
     async fn prepare_read<T>(&self, request: &Request<T>, stale: bool) -> Result<(), Status> {
         require_reader(request)?;
         self.ensure_current(stale).await
+    }
+
+    /// Like [`Self::prepare_read`], for a call that reads or counts leases, registrations, hosts or names.
+    async fn prepare_record_read<T>(
+        &self,
+        request: &Request<T>,
+        stale: bool,
+    ) -> Result<RecordsGuard, Status> {
+        self.prepare_read(request, stale).await?;
+        lock(&self.replica).keep_records()
     }
 
     /// Like [`Self::prepare_read`], without the role check.

@@ -131,6 +131,7 @@ async fn send_pools(node: RaftNode<Replica>, chunks: ChunkSender<v1::PoolPiece>)
         require_current(&node, false)?;
         let (all, revision, time) = {
             let replica = lock(node.replica());
+            let _records = replica.keep_records()?;
             (pools::committed(&replica), replica.revision(), replica.machine.time())
         };
         let is_whole = last_sent.is_none();

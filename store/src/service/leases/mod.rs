@@ -69,7 +69,9 @@ impl LeasesService {
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Result<(EntryStamp, T), Status> {
         let (index, replica) = (Arc::clone(&self.index), Arc::clone(self.node.replica()));
+        let records = lock(&replica).keep_records()?;
         let work = move || {
+            let _records = records;
             let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
             (index.catch_up(&replica), read(&index))
         };
@@ -157,7 +159,7 @@ impl LeasesService {
             let mut next = Vec::new();
             for entry in entries.iter().filter(|entry| entry.at.unix_ms >= since_ms) {
                 let mut changes: Vec<_> =
-                    entry.changes.iter().flat_map(|change| changes_of(change, &selection)).collect();
+                    entry.changes().flat_map(|change| changes_of(&change, &selection)).collect();
                 let now = entry.at.time;
                 if whole_clients && !changes.is_empty() {
                     let selection = selection.clone();
@@ -218,6 +220,7 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
+        let _records = lock(self.node.replica()).keep_records()?;
         if lock(self.node.replica()).machine.is_receiving_handover(clock::unix_ms()) {
             return Err(Status::unavailable("the frontends are handing over their leases after a restore"));
         }
