@@ -10,10 +10,8 @@ use super::{Replica, SharedReplica, lock};
 use crate::search::Record;
 
 /// Indexing alternates between working and pausing, so it uses at most a sixth of a core.
-const WORK: Duration = Duration::from_millis(20);
-const PAUSE: Duration = Duration::from_millis(100);
-/// With more changes per pause, blocks would be outdated faster than they are rebuilt, and clients need the CPU.
-const CHANGES_MAX: usize = 100;
+const WORK: Duration = Duration::from_millis(200);
+const PAUSE: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// See [`SearchIndex::read`](crate::search::SearchIndex::read).
@@ -34,9 +32,9 @@ pub(crate) async fn maintain_index(replica: SharedReplica) {
     };
     loop {
         sleep(PAUSE).await;
-        let changes = std::mem::take(&mut lock(&replica).search_index.recent_changes);
+        let is_busy = lock(&replica).search_index.take_is_busy();
         let started = Instant::now();
-        while changes <= CHANGES_MAX && started.elapsed() < WORK && rebuild_next() {
+        while !is_busy && started.elapsed() < WORK && rebuild_next() {
             yield_now().await;
         }
     }

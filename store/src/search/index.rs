@@ -1,7 +1,8 @@
 //! Divides each table into blocks of consecutive records, and keeps the hashes of each block's identifiers.
 //!
 //! A search reads only the blocks that have one of its hashes. Without pointers to records, an identifier costs four
-//! bytes. Applying an entry only marks blocks as outdated; they are rebuilt in the background or by the next search.
+//! bytes. A change adds the record's hashes and leaves the old ones, which only cost a needless read. After many changes
+//! or under heavy load, a block is marked as outdated instead, and rebuilt in the background or by the next search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -11,30 +12,40 @@ use std::ops::Bound;
 use leasehold_proto::types::ClusterId;
 use leasehold_store_core::machine::{Machine, RecordKey};
 
-use super::records::{Record, records_after, table_starts};
+use super::records::{Record, record_at, records_after, table_starts};
 
 /// The size of a new block. It is split when it has doubled.
 const BLOCK_LEN: usize = 128;
 /// Maximum number of blocks skipped per lock acquisition.
 const SKIP_MAX: usize = 512;
+/// With more changes between two calls of [`SearchIndex::take_is_busy`], clients need the CPU.
+const CHANGES_MAX: usize = 1000;
+
+#[derive(Default)]
+struct Block {
+    /// Sorted.
+    hashes: Box<[u32]>,
+    /// The number of changes since the block was built.
+    changes: usize,
+}
 
 pub(crate) struct SearchIndex {
-    /// Sorted hashes. A block covers the records after its key, up to and including the next block's key.
-    blocks: BTreeMap<RecordKey, Box<[u32]>>,
+    /// A block covers the records after its key, up to and including the next block's key.
+    blocks: BTreeMap<RecordKey, Block>,
     outdated: BTreeSet<RecordKey>,
     /// Keyed, so that clients cannot choose colliding identifiers.
     hasher: RandomState,
     cluster: Option<ClusterId>,
     network_version: Option<u64>,
     /// The number of changed records since the background task last ran.
-    pub(crate) recent_changes: usize,
+    recent_changes: usize,
 }
 
 /// Valid for any machine, since every block is outdated.
 impl Default for SearchIndex {
     fn default() -> Self {
         Self {
-            blocks: table_starts().into_iter().map(|start| (start, Box::default())).collect(),
+            blocks: table_starts().into_iter().map(|start| (start, Block::default())).collect(),
             outdated: table_starts().into(),
             hasher: RandomState::new(),
             cluster: None,
@@ -45,7 +56,7 @@ impl Default for SearchIndex {
 }
 
 impl SearchIndex {
-    /// Marks the blocks that an entry has changed.
+    /// Updates or marks the blocks that an entry has changed.
     pub(crate) fn applied(&mut self, machine: &Machine, changed: &[RecordKey]) {
         // A restore loads records without reporting them.
         let cluster = machine.cluster().map(|_| machine.cluster_id());
@@ -58,8 +69,28 @@ impl SearchIndex {
             self.outdated.extend(hosts.map(|(start, _)| *start));
         }
         self.recent_changes += changed.len();
-        self.outdated
-            .extend(changed.iter().filter_map(|key| Some(*self.blocks.range(..*key).next_back()?.0)));
+        for key in changed {
+            let Some((start, block)) = self.blocks.range_mut(..*key).next_back() else { continue };
+            block.changes += 1;
+            if self.recent_changes > CHANGES_MAX || block.changes > 2 * BLOCK_LEN {
+                self.outdated.insert(*start);
+            } else if !self.outdated.contains(start)
+                && let Some(record) = record_at(machine, *key)
+            {
+                let mut hashes = std::mem::take(&mut block.hashes).into_vec();
+                for hash in hashes_of(&self.hasher, &record) {
+                    if let Err(at) = hashes.binary_search(&hash) {
+                        hashes.insert(at, hash);
+                    }
+                }
+                block.hashes = hashes.as_slice().into();
+            }
+        }
+    }
+
+    /// Whether there were too many changes to index since the last call.
+    pub(crate) fn take_is_busy(&mut self) -> bool {
+        std::mem::take(&mut self.recent_changes) > CHANGES_MAX
     }
 
     /// Rebuilds one outdated block. Returns false if there is none.
@@ -81,12 +112,13 @@ impl SearchIndex {
         if self.outdated.remove(&start) {
             self.rebuild(machine, start);
         }
-        let wanted: Option<Vec<u32>> = terms.map(|terms| terms.iter().map(|term| self.hash(term)).collect());
+        let wanted: Option<Vec<u32>> =
+            terms.map(|terms| terms.iter().map(|term| hash(&self.hasher, term)).collect());
         let may_match = |hashes: &[u32]| {
             wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|hash| hashes.binary_search(hash).is_ok()))
         };
         let mut records = Vec::new();
-        if self.blocks.get(&start).is_some_and(|hashes| may_match(hashes)) {
+        if self.blocks.get(&start).is_some_and(|block| may_match(&block.hashes)) {
             records.extend(self.rest_of_block(machine, after).filter_map(|(_, record)| record));
         }
         let next = self.blocks_after(after).enumerate().find(|(skipped, (start, hashes))| {
@@ -100,7 +132,7 @@ impl SearchIndex {
     pub(crate) fn bytes(&self) -> usize {
         self.blocks
             .values()
-            .map(|hashes| size_of_val(&**hashes) + 16 + 2 * size_of::<(RecordKey, Box<[u32]>)>())
+            .map(|block| size_of_val(&*block.hashes) + 16 + 2 * size_of::<(RecordKey, Block)>())
             .sum()
     }
 
@@ -109,7 +141,7 @@ impl SearchIndex {
         if records.len() == 2 * BLOCK_LEN {
             records.truncate(BLOCK_LEN);
             let rest = records[BLOCK_LEN - 1].0;
-            self.blocks.insert(rest, Box::default());
+            self.blocks.insert(rest, Block::default());
             self.outdated.insert(rest);
         } else if records.is_empty() && !table_starts().contains(&start) {
             self.blocks.remove(&start);
@@ -117,19 +149,18 @@ impl SearchIndex {
         }
         let mut hashes = Vec::new();
         for record in records.into_iter().filter_map(|(_, record)| record) {
-            hashes.extend(record.identifiers().terms().map(|(_, term)| self.hash(term)));
-            hashes.push(self.hash(&record.link_term()));
+            hashes.extend(hashes_of(&self.hasher, &record));
         }
         hashes.sort_unstable();
         hashes.dedup();
-        self.blocks.insert(start, hashes.as_slice().into());
+        self.blocks.insert(start, Block { hashes: hashes.as_slice().into(), changes: 0 });
     }
 
     /// The later blocks of the same table.
     fn blocks_after(&self, key: RecordKey) -> impl Iterator<Item = (RecordKey, &[u32])> {
         let later = self.blocks.range((Bound::Excluded(key), Bound::Unbounded));
         later
-            .map(|(start, hashes)| (*start, &hashes[..]))
+            .map(|(start, block)| (*start, &block.hashes[..]))
             .take_while(move |(start, _)| discriminant(start) == discriminant(&key))
     }
 
@@ -141,9 +172,14 @@ impl SearchIndex {
         let end = self.blocks_after(after).next().map(|(start, _)| start);
         records_after(machine, after).take_while(move |(key, _)| end.is_none_or(|end| *key <= end))
     }
+}
 
-    #[expect(clippy::cast_possible_truncation, reason = "a collision only costs reading a block")]
-    fn hash(&self, term: &[u8]) -> u32 {
-        self.hasher.hash_one(term.to_ascii_lowercase()) as u32
-    }
+fn hashes_of(hasher: &RandomState, record: &Record) -> Vec<u32> {
+    let link = hash(hasher, &record.link_term());
+    record.identifiers().terms().map(|(_, term)| hash(hasher, term)).chain([link]).collect()
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "a collision only costs reading a block")]
+fn hash(hasher: &RandomState, term: &[u8]) -> u32 {
+    hasher.hash_one(term.to_ascii_lowercase()) as u32
 }

@@ -61,6 +61,16 @@ pub(crate) fn table_starts() -> [RecordKey; 4] {
     ]
 }
 
+pub(super) fn record_at(machine: &Machine, key: RecordKey) -> Option<Record> {
+    let before = match key {
+        RecordKey::Lease(prefix) => RecordKey::Lease(Prefix::address(prefix.bits().saturating_sub(1))),
+        RecordKey::Registration(address) => RecordKey::Registration(address.saturating_sub(1)),
+        RecordKey::NetworkHost(number) => RecordKey::NetworkHost(number.saturating_sub(1)),
+        RecordKey::Host(number) => RecordKey::Host(number.saturating_sub(1)),
+    };
+    records_after(machine, before).find(|(at, _)| *at >= key).filter(|(at, _)| *at == key)?.1
+}
+
 /// The records after a key, to the end of its table. As in [`leases_above`], a key may have no record.
 pub(super) fn records_after(
     machine: &Machine,
@@ -102,6 +112,6 @@ pub(crate) fn leases_above(
             .min()?;
         let pool_lease = pool_leases.next_if(|lease| lease.prefix == at);
         let fixed = reserved.next_if(|r| r.prefix == at).and_then(|r| machine.fixed_lease(r));
-        Some((at, fixed.or_else(|| pool_lease.cloned())))
+        Some((at, fixed.or(pool_lease)))
     })
 }

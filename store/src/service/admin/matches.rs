@@ -176,6 +176,7 @@ mod tests {
     use std::time::Instant;
 
     use leasehold_proto::v1;
+    use leasehold_store_core::machine::RecordKey;
     use prost::Message;
 
     use super::*;
@@ -227,6 +228,26 @@ mod tests {
         let replica = replica_with(600);
         for n in [599, 0, 127, 128, 255, 256, 383, 384, 600] {
             assert_eq!(count(&replica, &format!("pc-{n}")).await, usize::from(n < 600), "{n}");
+        }
+    }
+
+    #[tokio::test]
+    async fn leases_added_to_a_built_index_are_found_without_rebuilding_for_each() {
+        let (replica, mut leases) = (replica_with(0), 0_u32);
+        for (added, is_rebuilt) in [(1, false), (100, false), (200, true), (1, false)] {
+            assert_eq!(count(&replica, &format!("pc-{leases}")).await, 0);
+            {
+                let replica = &mut *lock(&replica);
+                let key = |n| RecordKey::Lease(Prefix::address(0x2001_0db8 << 96 | u128::from(n)));
+                let changed: Vec<_> = (leases..leases + added).map(key).collect();
+                leases += added;
+                replica.machine = std::mem::take(&mut lock(&replica_with(leases)).machine);
+                replica.search_index.applied(&replica.machine, &changed);
+                assert_eq!(replica.search_index.rebuild_next(&replica.machine), is_rebuilt, "{leases}");
+            }
+            for n in [0, leases - added, leases - 1] {
+                assert_eq!(count(&replica, &format!("pc-{n}")).await, 1, "{n}");
+            }
         }
     }
 
