@@ -49,7 +49,11 @@ pub struct Evaluator<'a> {
 impl<'a> Evaluator<'a> {
     #[must_use]
     pub fn new(facts: &'a Facts<'a>) -> Self {
-        Self { facts, steps_left: STEPS_MAX, classes: SmallVec::new(), trace: None, last_value: None }
+        Self::with_budget(facts, STEPS_MAX)
+    }
+
+    pub(super) fn with_budget(facts: &'a Facts<'a>, steps: usize) -> Self {
+        Self { facts, steps_left: steps, classes: SmallVec::new(), trace: None, last_value: None }
     }
 
     pub fn matches(&mut self, expression: &'a Expression) -> Result<bool, TooCostly> {
@@ -86,6 +90,27 @@ impl<'a> Evaluator<'a> {
     /// Evaluates a test that does not depend on the message.
     pub(super) fn eval_constant(&mut self, test: &'a Test) -> Option<bool> {
         self.test(test).ok()
+    }
+
+    /// Visits the values that [`Atom::Compare`] would compare. `visit` returns the number of steps that it took.
+    pub(super) fn for_each_value(
+        &mut self,
+        value: &'a Value,
+        each: Option<&Path>,
+        mut visit: impl FnMut(&[u8]) -> usize,
+    ) -> Result<(), TooCostly> {
+        let mut visit_instance = |evaluator: &mut Self, instance: &'a [u8]| {
+            let value = evaluator.value(value, instance)?;
+            evaluator.spend(value.len() / BYTES_PER_STEP + visit(&value)).map(|()| false)
+        };
+        let outcome = match each {
+            Some(path) => self.find(path, &mut visit_instance),
+            None => visit_instance(self, &[]),
+        };
+        match outcome {
+            Ok(_) | Err(EvalError::InvalidArgument) => Ok(()),
+            Err(EvalError::TooCostly) => Err(TooCostly),
+        }
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), EvalError> {

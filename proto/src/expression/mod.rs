@@ -1,12 +1,13 @@
 //! Client class expressions (docs/reference/options.md#expressions), a superset of Kea's DHCPv6 language.
 //!
 //! `parse` builds an `ast`, `eval` evaluates it against a message's [`Facts`], and `satisfiability` detects
-//! expressions that can never match.
+//! expressions that can never match. `index` narrows down the expressions to evaluate for a message.
 
 mod ast;
 mod eval;
 mod facts;
 mod functions;
+mod index;
 mod names;
 mod parse;
 mod pattern;
@@ -18,5 +19,6 @@ mod tests;
 pub use ast::{Expression, Uses, ValueExpression};
 pub use eval::{Evaluator, TooCostly};
 pub use facts::{Facts, RelayFacts};
+pub use index::{Candidates, ExpressionIndex};
 pub use names::kea_names;
 pub use parse::{ParseError, SIZE_MAX};

@@ -195,6 +195,70 @@ fn explain_lists_evaluated_atoms_and_values() {
     );
 }
 
+fn candidates(expressions: &[Expression], facts: &Facts<'_>) -> Vec<usize> {
+    let candidates = ExpressionIndex::new(expressions.iter().map(Some)).candidates(facts);
+    (0..expressions.len()).filter(|at| candidates.contains(*at)).collect()
+}
+
+#[test]
+fn index_rules_out_comparisons_with_other_constants() {
+    let expressions = [
+        "user-class.data[*] == 'wifi'",
+        "user-class.data[*] == 'guest'",
+        "'other' == fqdn or option[20].exists",
+        "not member('in') and duid.type == 3 and pkt6.msgtype == 1 and option[1].exists",
+        "duid.type == 3 or known",
+    ];
+    assert_eq!(with_modem(|facts| candidates(&expressions.map(compile), facts)), [0, 4]);
+}
+
+#[test]
+fn index_rules_out_nothing_beyond_its_limits() {
+    let expressions: Vec<_> = (200..266).map(|code| compile(&format!("option[{code}].exists"))).collect();
+    assert_eq!(candidates(&expressions, &Facts::default()), [64, 65]);
+    let options = option(15, &item(b"").repeat(30_000));
+    let expressions = ["user-class.data[*] == 'a'", "option[20].exists"].map(compile);
+    assert_eq!(candidates(&expressions, &Facts { options: &options, ..Facts::default() }), [0, 1]);
+}
+
+fn any_test() -> impl Strategy<Value = String> {
+    let values = vec![
+        "user-class.data",
+        "user-class.data[*]",
+        "substring(user-class.data[*], 0, 1)",
+        "uint8totext(user-class.data[*])",
+        "lcase('' + ifelse(member('in'), 'a', 'ab'))",
+    ];
+    let forms = vec!["V == C", "C == V", "V != C", "option[15].exists", "option[16].exists", "member('in')"];
+    let select = |texts: Vec<&'static str>| prop::sample::select(texts);
+    let atom = (select(forms), select(values), select(vec!["''", "'a'", "'ab'", "'97'"]))
+        .prop_map(|(form, value, constant)| form.replace('V', value).replace('C', constant));
+    atom.prop_recursive(3, 8, 2, move |test| {
+        (test.clone(), select(vec!["and", "or", "and not", "or not"]), test)
+            .prop_map(|(left, operator, right)| format!("({left} {operator} {right})"))
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, rng_seed: RngSeed::Fixed(16), ..ProptestConfig::default() })]
+
+    #[test]
+    fn index_never_rules_out_a_match(
+        texts in prop::collection::vec(any_test(), 1..8),
+        items in prop::collection::vec(prop::sample::select(vec!["", "a", "b", "ab"]), 0..4),
+    ) {
+        let expressions: Vec<_> = texts.iter().map(|text| compile(text)).collect();
+        let options = option(15, &items.iter().flat_map(|text| item(text.as_bytes())).collect::<Vec<_>>());
+        let facts = Facts { options: &options, ..Facts::default() };
+        let candidates = candidates(&expressions, &facts);
+        let mut evaluator = Evaluator::new(&facts);
+        evaluator.classes.push(0);
+        for (at, expression) in expressions.iter().enumerate() {
+            prop_assert!(candidates.contains(&at) || evaluator.matches(expression) == Ok(false), "{}", texts[at]);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, rng_seed: RngSeed::Fixed(15), ..ProptestConfig::default() })]
 

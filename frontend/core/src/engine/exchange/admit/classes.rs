@@ -69,7 +69,11 @@ fn evaluate(
     // Explanations use a separate evaluator, so that tracing does not consume the message's cost budget.
     let (mut evaluator, mut explainer) = (Evaluator::new(&facts), Evaluator::new(&facts));
     let host_classes = environment.host.map_or(&[][..], |host| &host.settings().classes);
-    for (at, (class, tests)) in environment.network.classes.iter().zip(&index.tests).enumerate() {
+    let candidates = index.expressions.candidates(&facts);
+    // A host may list a class whose expression is false, and a trace explains every class.
+    let visits_all = !host_classes.is_empty() || event.is_some();
+    for at in (0..index.tests.len()).filter(|at| visits_all || candidates.contains(*at)) {
+        let (class, tests) = (&environment.network.classes[at], &index.tests[at]);
         if class.needs_pools != environment.leased.is_some() {
             evaluator
                 .classes
@@ -79,8 +83,11 @@ fn evaluate(
         let is_listed = host_classes.contains(&class.name);
         let failed = tests.iter().find(|test| is_listed || !passes(test, sender));
         let expression = class.expression.as_ref().filter(|_| !is_listed && failed.is_none());
-        let holds =
-            expression.map_or(Ok(failed.is_none() && !tests.is_empty()), |test| evaluator.matches(test));
+        let holds = match expression {
+            Some(expression) if candidates.contains(at) => evaluator.matches(expression),
+            Some(_) => Ok(false),
+            None => Ok(failed.is_none() && !tests.is_empty()),
+        };
         let is_member = is_listed || holds == Ok(true);
         if let Some(event) = event.as_deref_mut() {
             explainer.classes.clone_from(&evaluator.classes);

@@ -1,5 +1,6 @@
 //! The configured classes, and the sets of them to which links and pools are restricted (SV-157).
 
+use leasehold_proto::expression::ExpressionIndex;
 use leasehold_proto::network::{ClientTest, Network};
 
 /// The classes of a configuration, indexed for the packet path.
@@ -7,6 +8,7 @@ use leasehold_proto::network::{ClientTest, Network};
 pub(crate) struct ClassIndex {
     /// The field tests of each class, with sorted values. All must pass.
     pub(crate) tests: Vec<Vec<ClientTest>>,
+    pub(crate) expressions: ExpressionIndex,
     /// Whether any class can be evaluated only after leases are chosen.
     pub(crate) needs_pools: bool,
 }
@@ -21,6 +23,7 @@ impl ClassIndex {
         };
         Self {
             tests: network.classes.iter().map(|class| class.tests.iter().map(sorted).collect()).collect(),
+            expressions: ExpressionIndex::new(network.classes.iter().map(|class| class.expression.as_ref())),
             needs_pools: network.classes.iter().any(|class| class.needs_pools),
         }
     }

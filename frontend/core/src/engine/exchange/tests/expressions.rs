@@ -114,7 +114,8 @@ fn sec_02_class_limits_override_link_limits() {
 
 #[test]
 fn sec_06_costly_message_cannot_bypass_drop_class() {
-    let costly = ["user-class.data[*] == 'a'"; 300].join(" or ");
+    // Unlike `==`, this cannot be decided by a lookup.
+    let costly = ["user-class.data[*] > 'a'"; 300].join(" or ");
     let mut fx = fixture(vec![
         class("costly", &costly),
         v1::Class { drop: true, ..class("out", "option[200].exists") },
