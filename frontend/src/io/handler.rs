@@ -8,9 +8,9 @@ use super::senders::SendLimit;
 
 /// Callbacks from the packet thread, implemented by the engine's owner.
 pub trait PacketHandler: Send {
-    /// Whether the thread should preempt others when a packet arrives. A load generator must not, because it would
-    /// disturb the servers under test.
-    const HAS_SHORT_SLICE: bool = false;
+    /// A server's thread preempts others when a packet arrives, and reads at intervals while it answers none. In a load
+    /// generator, both would distort the measurement.
+    const IS_SERVER: bool = false;
 
     /// Handles an untruncated datagram, writing any replies to `out`.
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox);

@@ -16,6 +16,7 @@ pub(crate) mod link_layer;
 pub mod neighbours;
 pub(crate) mod outbox;
 pub mod packet_loop;
+mod pause;
 pub mod receive;
 mod receiver;
 mod scheduler;

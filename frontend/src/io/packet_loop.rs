@@ -2,12 +2,13 @@
 //!
 //! One round: wait (socket, wake-up or deadline) -> receive -> `handle` each datagram -> `tick` -> send. The wait is
 //! skipped while the socket or overload queue has a backlog. `receiver` selects and orders the datagrams, and
-//! `senders` chooses the sending thread.
+//! `senders` chooses the sending thread. On a standby, `pause` replaces the wait for the socket.
 //!
 //! Invariants: a full socket delays a wake-up or deadline by at most one bounded round. Nothing is allocated in
 //! steady state.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use thiserror::Error;
 
 use super::handler::PacketHandler;
 use super::interface_table::InterfaceTable;
+use super::pause::ReadPause;
 use super::receiver::Receiver;
 use super::senders::{Round, Senders};
 use super::socket::ServerSocket;
@@ -89,30 +91,42 @@ impl PacketLoop {
                 Receiver::new(&self.socket, &self.interfaces, &self.stats, self.overload_queue);
             let mut senders = Senders::start(&self.socket, &self.stats, self.send_threads, scope)
                 .map_err(|error| PacketLoopError::start(&error))?;
-            if H::HAS_SHORT_SLICE {
+            if H::IS_SERVER {
                 // Best effort: failure only adds latency on a busy machine.
                 scheduler::shorten_slice().ok();
             }
             let mut round = Round::new();
             let mut has_backlog = false;
+            let mut pause = ReadPause::default();
             while !self.waker.is_stopping() {
-                if has_backlog || self.wait(handler.next_deadline())? {
+                if has_backlog || self.wait(handler.next_deadline(), pause.get().filter(|_| H::IS_SERVER))? {
                     let has_more = receiver.round(handler, &mut round).map_err(PacketLoopError::Receive)?;
                     has_backlog = has_more || receiver.has_backlog();
                 }
-                handler.tick(clock::now(), &mut round.out);
+                let now = clock::now();
+                handler.tick(now, &mut round.out);
+                pause.update(
+                    now,
+                    self.stats.datagrams_handled.load(Ordering::Relaxed),
+                    !round.out.is_empty(),
+                );
                 senders.send(&mut round, handler.send_limit(), has_backlog);
             }
             Ok(())
         })
     }
 
-    /// Waits for a datagram, a wake-up or the deadline. Returns whether the socket has data or an error.
-    fn wait(&self, deadline: Option<LocalTime>) -> Result<bool, PacketLoopError> {
+    /// Waits for a datagram, a wake-up or the deadline. Returns whether to read the socket.
+    ///
+    /// A datagram does not end a `pause`. The socket is read however the pause ends, because the responder rule must
+    /// see a message before the partner's update for it.
+    fn wait(&self, deadline: Option<LocalTime>, pause: Option<Duration>) -> Result<bool, PacketLoopError> {
+        let longest = pause.unwrap_or(WAIT_MAX);
         let timeout =
-            deadline.map_or(WAIT_MAX, |deadline| deadline.saturating_since(clock::now()).min(WAIT_MAX));
+            deadline.map_or(longest, |deadline| deadline.saturating_since(clock::now()).min(longest));
         let mut fds = [self.socket.fd(), self.waker.fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-        match ppoll(&mut fds, Some(timeout.into()), None) {
+        let polled = if pause.is_some() { &mut fds[1..] } else { &mut fds[..] };
+        match ppoll(polled, Some(timeout.into()), None) {
             // An interrupting signal ends the wait, with nothing ready.
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(PacketLoopError::Wait(errno)),
@@ -122,7 +136,7 @@ impl PacketLoop {
             self.waker.take();
             add(&self.stats.wakeups, 1);
         }
-        Ok(socket_ready)
+        Ok(socket_ready || pause.is_some())
     }
 }
 

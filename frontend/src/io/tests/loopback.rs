@@ -78,6 +78,43 @@ fn r4_replies_past_send_deadline_are_withheld() {
     assert_eq!(server.stats.counts().replies_sent, 1);
 }
 
+/// Echoes all datagrams except empty ones.
+struct Standby(Echo);
+
+impl PacketHandler for Standby {
+    const IS_SERVER: bool = true;
+
+    fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
+        if !packet.bytes.is_empty() {
+            self.0.handle(now, packet, out);
+        }
+    }
+
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
+
+    fn send_limit(&self) -> SendLimit {
+        SendLimit::NONE
+    }
+
+    fn next_deadline(&self) -> Option<LocalTime> {
+        None
+    }
+}
+
+#[test]
+fn standby_receives_every_datagram_and_still_answers() {
+    let server = serve(&loopback_any_port(), Standby(echo().0));
+    let client = client(Ipv6Addr::LOCALHOST);
+    for _ in 0..60 {
+        client.send_to(&[], server.address).unwrap();
+        std::thread::sleep(Duration::from_millis(3));
+    }
+    wait_until("all are handled", || server.stats.counts().datagrams_handled == 60);
+    client.send_to(b"retransmission", server.address).unwrap();
+    assert_eq!(receive(&client).0, b"retransmission");
+    server.thread.stop().unwrap();
+}
+
 /// Answers each packet three times: from an address that this machine does not have, correctly, and through an
 /// interface that does not exist.
 struct Misaddressed;

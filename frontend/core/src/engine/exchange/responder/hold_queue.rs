@@ -13,8 +13,11 @@ use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-/// The longest that any message is held.
+/// The longest timeout of any message.
 pub(super) const HOLD_TIMEOUT: Duration = Hold::Standby.duration();
+/// How late the end of a standby's hold may be noticed. Nearly all such messages are then dropped, which is not worth
+/// a wake-up for each.
+const STANDBY_SLACK: Duration = Duration::from_millis(100);
 /// How long a message waits for a range. The store may first have to reclaim it from the partner, and the client
 /// retransmits after 0.9 s at the earliest.
 const RANGE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -258,12 +261,16 @@ impl HoldQueue {
         None
     }
 
-    /// The next timeout. May be early but never late, because the front slots may already have been answered.
+    /// When to call [`HoldQueue::take_due`], at most [`STANDBY_SLACK`] after the next timeout. May be early, because
+    /// the front slots may already have been answered.
     pub(crate) fn next_due(&self) -> Option<LocalTime> {
         if self.waiting_count == 0 {
             return None;
         }
-        let oldest = self.slots[self.index(self.head)].since + HOLD_TIMEOUT;
+        let Slot { since, waiting, .. } = &self.slots[self.index(self.head)];
+        let slack =
+            if matches!(waiting, Some(WaitReason::Partner(_))) { STANDBY_SLACK } else { Duration::ZERO };
+        let oldest = *since + HOLD_TIMEOUT + slack;
         Some(self.due_early.first().map_or(oldest, |(due, _)| oldest.min(*due)))
     }
 
@@ -339,6 +346,7 @@ impl HoldQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use leasehold_proto::types::LogIndex;
 
     fn packet(bytes: &[u8]) -> Packet<'_> {
         Packet {
@@ -366,6 +374,21 @@ mod tests {
         assert_eq!(queue.take_due(at(2001)).expect("kept for two seconds").packet().bytes, b"b");
         assert!(queue.take_due(at(2001)).is_none());
         assert_eq!(queue.next_due(), Some(at(2002)));
+    }
+
+    #[test]
+    fn standby_holds_share_a_wake_up_and_shorter_holds_end_on_time() {
+        let mut queue = HoldQueue::new(64);
+        let deferred =
+            |hold| WaitReason::Partner(Deferral { hold, partner: None, link: LinkId(1), read: LogIndex(0) });
+        for n in 0..22 {
+            queue.hold(at(10 * n), n, deferred(Hold::Standby), &packet(b"a"));
+        }
+        queue.hold(at(300), 99, deferred(Hold::Contested), &packet(b"b"));
+        for (due, count) in [(500, 1), (2100, 11), (2210, 11)] {
+            assert_eq!(queue.next_due(), Some(at(due)));
+            assert_eq!(std::iter::from_fn(|| queue.take_due(at(due))).count(), count);
+        }
     }
 
     #[test]
