@@ -21,7 +21,7 @@ pub struct Limits {
     pub held_messages_max: usize,
     /// Maximum updates per batch to the store. At least 1.
     pub updates_per_batch_max: usize,
-    /// Maximum time after a batch during which further updates are coalesced.
+    /// Maximum time that an update waits for others to share its batch.
     pub batch_delay_max: Duration,
 }
 
@@ -32,10 +32,10 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Limits for a disk-backed store, where every batch costs each node a sync regardless of its size. One batch per
-    /// 25 ms uses about 5% of a core. A longer delay would save little and lose more in a crash.
+    /// Limits for a disk-backed store, where every batch costs each node a sync regardless of its size. A longer delay
+    /// would lose more in a crash, and leave too little of the partner's 200 ms hold for the commit.
     #[must_use]
     pub fn production() -> Self {
-        Self { batch_delay_max: Duration::from_millis(25), ..Self::default() }
+        Self { batch_delay_max: Duration::from_millis(50), ..Self::default() }
     }
 }

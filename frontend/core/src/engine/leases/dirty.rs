@@ -10,6 +10,9 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
 use std::collections::VecDeque;
 
+/// An outage can queue an update for every lease. Capacity above this is released afterwards.
+const CAPACITY_KEPT: usize = 16_384;
+
 /// A queued update. Its lifetimes are read from the record when the batch is built.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct QueuedUpdate {
@@ -148,6 +151,9 @@ impl DirtyQueue {
             self.queue.pop_front();
             self.first += 1;
         }
+        if self.queue.is_empty() {
+            self.queue.shrink_to(CAPACITY_KEPT);
+        }
     }
 
     /// Queues an update for the store. A lease that is dirty already keeps its position.
@@ -212,7 +218,6 @@ impl DirtyQueue {
 
     /// Converts a dequeued entry into an update for the next batch.
     pub(super) fn update_of(&mut self, records: &mut Records, entry: QueuedUpdate) -> Option<LeaseUpdate> {
-        let binding = records.binding_of(entry.record)?.clone();
         let record = records.get_mut(entry.record)?;
         record.set_dirty_at(match entry.then {
             Some(kind) => {
@@ -230,7 +235,7 @@ impl DirtyQueue {
         Some(LeaseUpdate {
             ack_until: entry.ack_until,
             base_version: entry.base_version,
-            ..record.start_update(entry.kind, binding, entry.with_extra)
+            ..record.start_update(entry.kind, entry.with_extra)
         })
     }
 }

@@ -232,6 +232,8 @@ impl Leases {
                 }
                 StoreEvent::Superseded { at, .. } => self.session.mark_superseded(*at, notifications),
                 StoreEvent::ReturnRanges { pool, ranges } => {
+                    // The partner is waiting, and a range with unreported leases cannot be returned.
+                    self.session.stop_gathering();
                     self.table.ranges_mut().request_return(now, *pool, *ranges)
                 }
                 StoreEvent::Registration(registration) => self.table.apply_registration(registration),
@@ -256,7 +258,7 @@ impl Leases {
         }
         // The store does not wait for entries that contain only batch outcomes. Acknowledging them would produce
         // another outcome, in an endless loop.
-        self.session.mark_entry_read(self.table.dirty_mut(), entry.index, needs_ack);
+        self.session.mark_entry_read(self.table.dirty_mut(), entry, needs_ack);
         self.session.check_session_over(now, self.is_fully_synced(), notifications);
     }
 

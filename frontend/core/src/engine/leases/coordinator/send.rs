@@ -1,6 +1,7 @@
 //! Collects the messages for the store, and builds batches from everything that is unreported.
 
 use super::Leases;
+use crate::engine::leases::session::Queued;
 use leasehold_proto::session::{Heartbeat, SessionBatch, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::RangeId;
@@ -41,12 +42,7 @@ impl Leases {
         if self.table.has_work() {
             return Some(LocalTime::ZERO);
         }
-        self.session.next_message_at(
-            self.table.network(),
-            self.table.ranges(),
-            self.table.dirty(),
-            &self.limits,
-        )
+        self.session.next_message_at(self.table.network(), self.table.ranges(), self.queued(), &self.limits)
     }
 
     /// Starts a clean shutdown: stops promising, reports all updates, then returns all ranges in a closing batch.
@@ -66,12 +62,9 @@ impl Leases {
         if self.session.is_window_full() || self.session.has_closed() {
             return None;
         }
+        let queued = self.queued();
         if self.session.is_stopping() {
-            if !self.table.dirty().is_empty()
-                || self.table.records().registered.is_dirty()
-                || self.fixed.has_unreported()
-                || self.handover.has_more()
-            {
+            if queued.updates > 0 || self.handover.has_more() {
                 return Some(self.make_batch(now, Vec::new(), false));
             }
             // Ranges are returned only after the store has acknowledged everything in them.
@@ -83,12 +76,10 @@ impl Leases {
         self.session.update_acknowledgeable(self.table.dirty_mut());
         let returned = self.ranges_to_return(now);
         let wants_ranges = self.may_request_ranges() && self.table.ranges_mut().wants_ranges(now);
-        let is_due = self.session.flush_at(self.table.dirty(), &self.limits).is_some_and(|at| at <= now)
+        let is_due = self.session.flush_at(queued, &self.limits).is_some_and(|at| at <= now)
             || !returned.is_empty()
             || self.claims.adoptions.is_queued()
             || self.claims.inquiries.wants_batch()
-            || self.table.records().registered.is_dirty()
-            || self.fixed.has_unreported()
             || self.handover.has_more()
             || wants_ranges
             || self.session.needs_batch(self.table.network(), now);
@@ -135,8 +126,14 @@ impl Leases {
             handover: self.handover.next_part(),
         });
         self.claims.inquiries.on_batch_built();
-        self.session.record_sent(now, Arc::clone(&batch), sent_before);
+        self.session.record_sent(now, Arc::clone(&batch), sent_before, &self.limits);
         batch
+    }
+
+    fn queued(&self) -> Queued {
+        let dirty = self.table.dirty();
+        let updates = dirty.len() + self.fixed.unreported() + self.table.records().registered.unreported();
+        Queued { updates, is_awaited: dirty.is_awaited() }
     }
 
     fn may_request_ranges(&self) -> bool {

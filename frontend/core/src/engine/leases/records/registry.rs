@@ -94,9 +94,9 @@ impl Registry {
         })
     }
 
-    /// Whether any change is unreported.
-    pub(in crate::engine::leases) fn is_dirty(&self) -> bool {
-        !self.dirty.is_empty()
+    /// The number of unreported changes.
+    pub(in crate::engine::leases) fn unreported(&self) -> usize {
+        self.dirty.len()
     }
 
     /// Takes up to `room` updates for the next batch.

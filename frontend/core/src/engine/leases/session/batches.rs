@@ -29,8 +29,10 @@ pub(super) struct Batches {
     /// The store has decided all updates below this position in the queue.
     pub(super) decided_before: u64,
     pub(super) last_sent: Option<LocalTime>,
-    /// How long after `last_sent` to gather updates. `None` sends them immediately.
-    pub(super) gather_for: Option<Duration>,
+    /// A leaky bucket, as of `last_sent`: each batch adds `Limits::batch_delay_max`, and it drains in real time.
+    pub(super) bucket: Duration,
+    /// The next updates are sent without delay.
+    pub(super) is_urgent: bool,
     /// Earlier batches were sent before a clock jump was detected, so their responses give no time bound.
     fresh_from: UpdateSeq,
 }
@@ -43,7 +45,8 @@ impl Default for Batches {
             in_flight: VecDeque::new(),
             decided_before: 0,
             last_sent: None,
-            gather_for: None,
+            bucket: Duration::ZERO,
+            is_urgent: false,
             fresh_from: first,
         }
     }

@@ -18,6 +18,8 @@ pub(super) struct EventCursor {
     pub(super) acknowledged: LogIndex,
     /// The last event whose acknowledgement the store waits for.
     pub(super) awaited: LogIndex,
+    /// The number of events applied since the last batch was built.
+    pub(super) since_batch: usize,
     /// When the last batch without updates was built.
     pub(super) last_empty_batch: Option<LocalTime>,
 }

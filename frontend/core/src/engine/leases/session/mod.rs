@@ -20,6 +20,7 @@ mod schedule;
 mod time;
 
 pub use partners::ServiceStatus;
+pub(super) use schedule::Queued;
 
 use batches::Batches;
 use connection::Connection;

@@ -1,8 +1,8 @@
 //! The session's part in each message to and from the store: handshake, heartbeats and batch responses.
 
 use super::Session;
+use super::schedule::Queued;
 use crate::engine::leases::api::Notification;
-use crate::engine::leases::dirty::DirtyQueue;
 use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::ranges::Ranges;
 use crate::engine::settings::Limits;
@@ -109,7 +109,7 @@ impl Session {
         &self,
         network: &OwnNetwork,
         ranges: &Ranges,
-        dirty: &DirtyQueue,
+        queued: Queued,
         limits: &Limits,
     ) -> Option<LocalTime> {
         if self.connection.is_hello_due() {
@@ -119,7 +119,7 @@ impl Session {
             return None;
         }
         let heartbeat = self.connection.heartbeat_at();
-        Some(self.next_batch_at(network, ranges, dirty, limits).map_or(heartbeat, |at| at.min(heartbeat)))
+        Some(self.next_batch_at(network, ranges, queued, limits).map_or(heartbeat, |at| at.min(heartbeat)))
     }
 
     pub(in crate::engine::leases) fn apply_liveness(

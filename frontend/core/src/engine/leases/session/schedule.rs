@@ -1,7 +1,8 @@
 //! Decides when the next batch is due, and which events it acknowledges.
 //!
-//! Only a few batches are in flight at a time, so a slow store makes them larger rather than more numerous. So does a
-//! high update rate (`Limits::batch_delay_max`).
+//! A log entry costs every store node a sync, whatever its size, so batches are limited to one per
+//! `Limits::batch_delay_max` unless someone is waiting (docs/design/failover.md#reporting-leases). Only a few are in
+//! flight at a time, so a slow store makes them larger rather than more numerous.
 
 use super::batches::InFlight;
 use super::{Lifecycle, Session, Stop};
@@ -10,7 +11,7 @@ use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::ranges::Ranges;
 use crate::engine::settings::Limits;
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::SessionBatch;
+use leasehold_proto::session::{SessionBatch, StreamEntry};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LogIndex;
 use std::sync::Arc;
@@ -19,17 +20,27 @@ use std::time::Duration;
 /// The store evicts a superseded session that sends no batch for ten minutes (R6).
 const SUPERSEDED_KEEPALIVE: Duration = Duration::from_secs(120);
 
-/// Delay before the next batch, per update in the previous one. Up to 2,000 updates per second are thus sent as they
-/// occur, and a crash loses hardly any. Batches grow only at higher rates.
-///
-/// Batching pays because each log entry costs every store node a sync and about 1 ms of CPU time, whatever its size.
-/// The delay is capped (`Limits::batch_delay_max`) because a crash loses the updates gathered so far.
-const GATHER_PER_UPDATE: Duration = Duration::from_micros(500);
+/// Batches that are sent without delay after an idle period. A quiet site thus reports every lease immediately.
+const BURST: u32 = 4;
+
+/// From this many queued updates on, the delay is halved, because a crash would lose them all.
+const MANY_UPDATES: usize = 50;
 
 /// Maximum batching delay while Replies are waiting for a commit.
 const GATHER_AWAITED_MAX: Duration = Duration::from_millis(5);
 
+/// Store nodes keep events in memory until they are acknowledged, so even a standby sends a batch after this many.
+const UNACKNOWLEDGED_MAX: usize = 8192;
+
 const IN_FLIGHT_MAX: usize = 8;
+
+/// The updates that are not in a batch yet.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::engine::leases) struct Queued {
+    pub(in crate::engine::leases) updates: usize,
+    /// A Reply is waiting for the commit of one of them.
+    pub(in crate::engine::leases) is_awaited: bool,
+}
 
 impl Session {
     pub(in crate::engine::leases) fn updates_in_flight(&self) -> usize {
@@ -38,7 +49,7 @@ impl Session {
 
     /// Makes the queued updates due immediately.
     pub(in crate::engine::leases) fn stop_gathering(&mut self) {
-        self.batches.gather_for = None;
+        self.batches.is_urgent = true;
     }
 
     pub(in crate::engine::leases) fn is_window_full(&self) -> bool {
@@ -50,11 +61,14 @@ impl Session {
         now: LocalTime,
         batch: Arc<SessionBatch>,
         sent_before: u64,
+        limits: &Limits,
     ) {
-        self.batches.next = self.batches.next.next();
-        self.batches.last_sent = Some(now);
-        self.batches.gather_for =
-            Some(GATHER_PER_UPDATE * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX));
+        let (batches, interval) = (&mut self.batches, limits.batch_delay_max);
+        let elapsed = batches.last_sent.replace(now).map_or(Duration::ZERO, |at| now.saturating_since(at));
+        batches.bucket = (batches.bucket.saturating_sub(elapsed) + interval).min(interval * BURST);
+        batches.is_urgent = false;
+        batches.next = batches.next.next();
+        self.events.since_batch = 0;
         self.events.acknowledged = self.events.acknowledged.max(batch.acked_index);
         if batch.closing {
             self.stop = Stop::Closing;
@@ -72,7 +86,6 @@ impl Session {
         self.needs_time_bound(now)
             || self.needs_batch_to_catch_up()
             || self.extend_at(network).is_some_and(|at| at <= now)
-            || self.events.ack_at().is_some_and(|at| at <= now)
     }
 
     /// When the next batch is due even if nothing happens.
@@ -80,34 +93,38 @@ impl Session {
         &self,
         network: &OwnNetwork,
         ranges: &Ranges,
-        dirty: &DirtyQueue,
+        queued: Queued,
         limits: &Limits,
     ) -> Option<LocalTime> {
         if self.is_window_full() || self.is_stopping() {
             return None;
         }
         let retry = if self.is_in_service() { ranges.next_retry() } else { None };
-        [self.flush_at(dirty, limits), self.extend_at(network), self.events.ack_at(), retry]
-            .into_iter()
-            .flatten()
-            .min()
+        [self.flush_at(queued, limits), self.extend_at(network), retry].into_iter().flatten().min()
     }
 
-    /// When the queued updates are due. After an idle period, that is immediately.
-    pub(in crate::engine::leases) fn flush_at(
-        &self,
-        dirty: &DirtyQueue,
-        limits: &Limits,
-    ) -> Option<LocalTime> {
-        let batches = &self.batches;
-        let gather = match batches.gather_for.filter(|_| dirty.len() < limits.updates_per_batch_max) {
-            Some(gather) if !dirty.is_awaited() => gather,
-            // For pending replies, one batch after the next response is faster than many small ones before it.
-            Some(_) if !batches.in_flight.is_empty() => GATHER_AWAITED_MAX,
-            _ => Duration::ZERO,
-        };
-        let due = batches.last_sent.map_or(LocalTime::ZERO, |at| at + gather.min(limits.batch_delay_max));
-        (!dirty.is_empty()).then_some(due)
+    /// When the queued updates or an acknowledgement are due.
+    pub(in crate::engine::leases) fn flush_at(&self, queued: Queued, limits: &Limits) -> Option<LocalTime> {
+        let ready = if queued.updates > 0 { LocalTime::ZERO } else { self.events.ack_at()? };
+        Some(self.batches.last_sent.map_or(ready, |at| ready.max(at + self.gather_for(queued, limits))))
+    }
+
+    /// The time from the last batch to the next.
+    fn gather_for(&self, queued: Queued, limits: &Limits) -> Duration {
+        let (batches, interval) = (&self.batches, limits.batch_delay_max);
+        if batches.is_urgent || queued.updates >= limits.updates_per_batch_max {
+            return Duration::ZERO;
+        }
+        if queued.is_awaited {
+            // One batch after the next response is faster than many small ones before it.
+            return if batches.in_flight.is_empty() {
+                Duration::ZERO
+            } else {
+                GATHER_AWAITED_MAX.min(interval)
+            };
+        }
+        let until_room = (batches.bucket + interval).saturating_sub(interval * BURST);
+        if queued.updates >= MANY_UPDATES { until_room.min(interval / 2) } else { until_room }
     }
 
     /// When a batch is next due to extend the session, or to keep a superseded one alive.
@@ -137,14 +154,16 @@ impl Session {
     pub(in crate::engine::leases) fn mark_entry_read(
         &mut self,
         dirty: &mut DirtyQueue,
-        index: LogIndex,
+        entry: &StreamEntry,
         needs_ack: bool,
     ) {
+        let index = entry.index;
         self.events.read = index;
+        self.events.since_batch += entry.events.len();
         // Nothing is acknowledged before all leases are loaded.
         if self.is_loaded() {
             dirty.mark(index);
-            if needs_ack {
+            if needs_ack || self.events.since_batch >= UNACKNOWLEDGED_MAX {
                 self.events.awaited = index;
             }
         }
