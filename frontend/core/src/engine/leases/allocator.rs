@@ -139,7 +139,7 @@ impl Allocator<'_> {
             && self
                 .table
                 .ranges()
-                .pool(pool.id)
+                .pool_in_demand(pool.id)
                 .is_some_and(|ranges| ranges.demand.request_hinted(search.now, range.index))
         {
             self.effects.await_range(search.ia.kind, pool.id);
@@ -185,7 +185,7 @@ impl Allocator<'_> {
             }
             if wanted.may_wait && self.may_be_granted(search.now, pool.id) {
                 self.effects.await_range(search.ia.kind, pool.id);
-                if let Some(ranges) = self.table.ranges().pool(pool.id) {
+                if let Some(ranges) = self.table.ranges().pool_in_demand(pool.id) {
                     ranges.demand.missed(search.now);
                     // Request more even if slots kept for other clients remain.
                     ranges.demand.starved();
@@ -201,7 +201,7 @@ impl Allocator<'_> {
         }
         let kept = tried.iter().find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
         if kept.is_none() {
-            for ranges in tried.iter().filter_map(|(pool, _)| self.table.ranges().pool(pool.id)) {
+            for ranges in tried.iter().filter_map(|(pool, _)| self.table.ranges().pool_in_demand(pool.id)) {
                 ranges.demand.missed(search.now);
             }
         }
@@ -239,7 +239,7 @@ impl Allocator<'_> {
         let ranges = self.table.ranges().pool(pool.id)?;
         let prefix = ranges.pick(search.now, kind, start, &check);
         if prefix.is_none() && (kind == SlotKind::Kept || ranges.next_due().is_none()) {
-            ranges.demand.starved();
+            self.table.ranges().pool_in_demand(pool.id)?.demand.starved();
         }
         Some(NewLease { pool: pool.id, prefix: prefix?, promise })
     }

@@ -24,6 +24,7 @@ use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId, UpdateS
 use owned::OwnedRange;
 use pool::PoolRanges;
 use reserve::Supply;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Slots of previously owned ranges scanned per call.
@@ -47,8 +48,8 @@ pub(super) struct Ranges {
     infos: BTreeMap<RangeId, RangeInfo>,
     pools: BTreeMap<PoolId, PoolRanges>,
     scanning: bool,
-    /// Something has changed since demand was last checked.
-    changed: bool,
+    /// Pools that need ranges or have changed. Only these are checked after each packet; a batch checks all.
+    to_check: RefCell<BTreeSet<PoolId>>,
     /// The earliest time to check for ranges to return.
     next_return_check: LocalTime,
     /// When the next kept slot's affinity expires.
@@ -62,7 +63,14 @@ impl Ranges {
         self.pools.get(&id)
     }
 
+    /// Like [`Ranges::pool`], for a caller that may raise the pool's demand.
+    pub(super) fn pool_in_demand(&self, id: PoolId) -> Option<&PoolRanges> {
+        self.to_check.borrow_mut().insert(id);
+        self.pools.get(&id)
+    }
+
     pub(super) fn pool_mut(&mut self, id: PoolId) -> Option<&mut PoolRanges> {
+        self.to_check.get_mut().insert(id);
         self.pools.get_mut(&id)
     }
 
@@ -121,7 +129,7 @@ impl Ranges {
             self.outdated.extend(self.pools.keys());
         }
         self.scanning = true;
-        self.changed = true;
+        self.check_all();
     }
 
     /// Applies the store's record of a range. Returns whether the range is new to this session.
@@ -142,7 +150,8 @@ impl Ranges {
         };
         let mine = info.is_owned_by(me);
         self.infos.insert(record.range, info);
-        self.changed = true;
+        self.to_check.get_mut().insert(record.range.pool);
+        self.next_return_check = LocalTime::ZERO;
         if loaded {
             self.outdated.insert(record.range.pool);
         }
@@ -174,6 +183,7 @@ impl Ranges {
             pool.change_all(|range| range.suspend(true));
             pool.demand.reserve.supply = Supply::default();
         }
+        self.check_all();
     }
 
     /// Treats ranges missing from the completed load as unowned, unless they are being returned.
@@ -221,7 +231,7 @@ impl Ranges {
             let left = self.pools.values_mut().fold(SCAN_BUDGET, |budget, pool| pool.scan(budget, vacancy));
             self.refresh_kept_until();
             self.scanning = left == 0;
-            self.changed = true;
+            self.check_all();
         }
         self.scanning
     }
@@ -236,7 +246,7 @@ impl Ranges {
         if let Some(due) = ranges.set(prefix, (before, now)) {
             self.kept_until = Some(self.kept_until.map_or(due, |known| known.min(due)));
         }
-        self.changed = true;
+        self.to_check.get_mut().insert(pool);
     }
 
     fn refresh_kept_until(&mut self) {
@@ -255,7 +265,7 @@ impl Ranges {
         }
         self.pools.values_mut().fold(budget, |budget, pool| pool.release_kept(now, budget, vacancy));
         self.refresh_kept_until();
-        self.changed = true;
+        self.check_all();
     }
 
     /// Whether any slot is kept.
@@ -265,7 +275,6 @@ impl Ranges {
 
     /// Builds the range requests for a batch.
     pub(super) fn requests(&mut self, now: LocalTime, batch: UpdateSeq) -> Vec<RangeRequest> {
-        self.changed = false;
         self.refresh_supply();
         let mut requests = Vec::new();
         for (id, pool) in &mut self.pools {
@@ -288,21 +297,26 @@ impl Ranges {
         requests
     }
 
-    /// Whether any pool needs ranges now. Checks the pools only after a change or when a retry is due.
+    /// Whether any pool needs ranges now.
     pub(super) fn wants_ranges(&mut self, now: LocalTime) -> bool {
-        if !self.changed && self.next_retry().is_none_or(|at| now < at) {
-            return false;
-        }
         self.refresh_supply();
-        let wants_ranges = self.pools.values().any(|pool| pool.wants_ranges(now));
-        self.changed = wants_ranges;
-        wants_ranges
+        let mut is_any_due = false;
+        self.to_check.get_mut().retain(|id| {
+            let Some(pool) = self.pools.get(id) else { return false };
+            let is_due = pool.wants_ranges(now);
+            is_any_due |= is_due;
+            is_due || pool.retry_at().is_some_and(|at| now < at)
+        });
+        is_any_due
     }
 
     /// The earliest retry time among pools that need ranges.
     pub(super) fn next_retry(&self) -> Option<LocalTime> {
-        let low = |p: &&PoolRanges| p.demand.not_before().is_some_and(|at| p.wants_ranges(at));
-        self.pools.values().filter(low).filter_map(|p| p.demand.not_before()).min()
+        self.to_check.borrow().iter().filter_map(|id| self.pools.get(id)?.retry_at()).min()
+    }
+
+    fn check_all(&mut self) {
+        *self.to_check.get_mut() = self.pools.keys().copied().collect();
     }
 
     /// This session's ranges.
@@ -335,7 +349,7 @@ impl Ranges {
         if let Some(info) = self.infos.get_mut(&range) {
             info.returning = Some(batch);
         }
-        if let Some(pool) = self.pools.get_mut(&range.pool) {
+        if let Some(pool) = self.pool_mut(range.pool) {
             pool.remove(range.index);
         }
     }

@@ -113,6 +113,11 @@ impl PoolRanges {
             || demand.due_for_reserve(now, stock).is_some()
     }
 
+    /// When the pool may next request ranges, if it needs any.
+    pub(super) fn retry_at(&self) -> Option<LocalTime> {
+        self.demand.not_before().filter(|at| self.wants_ranges(*at))
+    }
+
     /// The usable ranges, with their range indexes.
     pub(super) fn usable(&self) -> impl Iterator<Item = (u64, &OwnedRange)> {
         let at = |(range_index, position): (&u64, &usize)| {

@@ -76,13 +76,6 @@ impl Ranges {
         }
     }
 
-    fn is_check_due(&self, now: LocalTime) -> bool {
-        now >= self.next_return_check
-            && self.pools().any(|(_, p)| {
-                p.return_request.is_some_and(|w| now < w.until) || p.demand.idle(now, p.stock()) > 0
-            })
-    }
-
     /// Chooses ranges for the partner, and idle ranges.
     pub(in crate::engine::leases) fn choose_returns(
         &mut self,
@@ -141,16 +134,16 @@ impl Ranges {
         is_draining: bool,
     ) -> bool {
         self.refresh_supply();
-        let is_check_due = if is_draining {
-            now >= self.next_return_check && self.has_any(me)
-        } else {
-            self.is_check_due(now)
-        };
-        if !is_check_due {
+        if now < self.next_return_check {
             return false;
         }
         self.next_return_check = now + CHECK_INTERVAL;
-        true
+        if is_draining {
+            return self.has_any(me);
+        }
+        self.pools().any(|(_, p)| {
+            p.return_request.is_some_and(|w| now < w.until) || p.demand.idle(now, p.stock()) > 0
+        })
     }
 
     /// Makes returns and requests due immediately.
@@ -159,6 +152,7 @@ impl Ranges {
         for (_, pool) in self.pools_mut() {
             pool.demand.resume();
         }
+        self.check_all();
     }
 }
 

@@ -38,7 +38,7 @@ impl LeaseTable {
         let is_held = self.records.last_contact(ia, prefix).is_some();
         if is_held
             && let Some(pool) = self.network.pool_of(prefix)
-            && let Some(ranges) = self.ranges.pool(pool.id)
+            && let Some(ranges) = self.ranges.pool_in_demand(pool.id)
         {
             ranges.demand.record_decline();
         }
