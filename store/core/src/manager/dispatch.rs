@@ -97,6 +97,9 @@ impl SessionManager {
     pub fn on_applied(&mut self, now: LocalTime, index: LogIndex, applied: &Applied, machine: &Machine) {
         let events: Arc<[Event]> = applied.events.iter().cloned().collect();
         self.history.push(index, &events, self.network.as_ref());
+        // A session resumes at or after its acknowledgement. Any that needs more than the history holds reloads.
+        let running = machine.sessions().filter(|s| !s.closed && s.proven_terminated.is_none());
+        self.history.trim(running.map(|s| s.acked_index).min().unwrap_or(index));
         let joined = self.update_network(index, &events, machine);
         if !self.leading || events.is_empty() {
             return;

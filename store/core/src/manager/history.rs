@@ -1,4 +1,4 @@
-//! Ring buffer of the events of recent log entries, bounded by entry count and event count.
+//! Ring buffer of the events that some session has yet to acknowledge, bounded by entry count and event count.
 //!
 //! Every node fills it, so a reconnecting session can resume its stream on any leader.
 
@@ -54,7 +54,14 @@ impl History {
         let before = network.then(|| before.cloned());
         self.events = self.events.saturating_add(events.len());
         self.entries.push_back(Entry { index, events: Arc::clone(events), before });
-        while self.entries.len() > self.entries_max || self.events > self.events_max {
+    }
+
+    /// Drops the entries up to `acknowledged`, and more if the ring exceeds its limits.
+    pub(super) fn trim(&mut self, acknowledged: LogIndex) {
+        while self.entries.front().is_some_and(|oldest| oldest.index <= acknowledged)
+            || self.entries.len() > self.entries_max
+            || self.events > self.events_max
+        {
             let Some(evicted) = self.entries.pop_front() else { break };
             self.events = self.events.saturating_sub(evicted.events.len());
             self.floor = Some(evicted.index);

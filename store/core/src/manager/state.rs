@@ -36,7 +36,7 @@ pub struct ManagerSettings {
 }
 
 impl Default for ManagerSettings {
-    /// A 1 s timeout (docs/design/failover.md#failure-detection), about 50 MB of history and chunks of about 64 KB.
+    /// A 1 s timeout (docs/design/failover.md#failure-detection), up to 50 MB of history and chunks of about 64 KB.
     fn default() -> Self {
         Self {
             heartbeat_timeout: Duration::from_secs(1),

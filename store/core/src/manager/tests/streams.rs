@@ -74,9 +74,28 @@ fn load_interleaved_with_entries_converges() {
     assert_eq!(done, Some(w.machine.applied()));
     assert_eq!(known.len(), 21);
     for lease in known.values() {
-        assert_eq!(Some(lease), w.machine.lease(lease.prefix));
+        assert_eq!(Some(lease), w.machine.lease(lease.prefix).as_ref());
     }
     assert_eq!(known[&World::address(19)].state, LeaseState::Released);
+}
+
+#[test]
+fn history_is_kept_until_every_session_has_acknowledged_it() {
+    let mut w = World::new();
+    let b = w.open(id(2), "fe-b");
+    let before = w.machine.applied();
+    let a = with_leases(&mut w, 20);
+    let after = w.machine.applied();
+    w.batch(id(1), a, 4, |batch| batch.acked_index = after);
+    w.commit();
+    w.hello(id(3), "fe-b", Some((b, before)));
+    assert!(w.welcome(id(3)).resumed);
+    w.tick_until_idle();
+    w.batch(id(3), b, 1, |batch| batch.acked_index = after);
+    w.commit();
+    assert!(!w.hub.history.reaches_back_to(before));
+    w.hello(id(4), "fe-b", Some((b, after)));
+    assert!(w.welcome(id(4)).resumed);
 }
 
 #[test]
