@@ -369,7 +369,7 @@ impl EngineHandler {
 }
 
 impl PacketHandler for EngineHandler {
-    const HAS_SHORT_SLICE: bool = true;
+    const IS_SERVER: bool = true;
 
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
         if self.parts.queries.as_ref().is_some_and(|queries| queries.try_handle(packet)) {
@@ -448,7 +448,9 @@ impl PacketHandler for EngineHandler {
 /// Estimates the cost of applying a message, in records.
 fn record_count(message: &FromStore) -> usize {
     1 + match message {
-        FromStore::Load(chunk) => chunk.leases.len() + chunk.ranges.len(),
+        FromStore::Load(chunk) => {
+            chunk.leases.len() + chunk.ranges.len() + chunk.hosts.len() + chunk.registrations.len()
+        }
         FromStore::Entry(entry) => entry.events.len(),
         FromStore::Lookup { leases, .. } => leases.len(),
         _ => 0,
