@@ -4,9 +4,9 @@
 //! stream ends when its responses are dropped.
 
 use std::collections::BTreeSet;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt, stream};
 use leasehold_proto::v1;
@@ -28,6 +28,7 @@ use tonic::transport::Channel;
 
 use super::appends::{self, InFlight, RESPONSE_TIMEOUT};
 use super::channels::{NodeChannels, Purpose, client_of};
+use super::commits::CommitNotifications;
 use super::peers::reason_of;
 use super::transfer;
 use crate::config::NodeAddress;
@@ -159,6 +160,9 @@ impl RaftNetworkV2<Types> for Peer {
         let heartbeat = self.purpose == Purpose::Heartbeat;
         let shared = Arc::clone(&self.channels.inner);
         let too_slow = shared.peers.too_slow.subscribe();
+        let mut commits = CommitNotifications::default();
+        let input =
+            input.filter(move |request| ready(!request.entries.is_empty() || commits.admit(Instant::now())));
         let input = input.inspect(move |request| {
             let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
             shared.peers.record_sent(request.vote.leader_id.term, last);

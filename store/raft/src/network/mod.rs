@@ -4,6 +4,7 @@
 mod appends;
 pub(crate) mod channels;
 mod client;
+mod commits;
 pub(crate) mod peers;
 pub(crate) mod probe;
 pub(crate) mod roster;
