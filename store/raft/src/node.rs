@@ -32,7 +32,7 @@ use crate::service::RaftService;
 use crate::startup;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::stop::Stop;
-use crate::tasks::{maintenance, publish, trim};
+use crate::tasks::{maintenance, publish, timers, trim};
 use crate::types::{Payload, Types};
 
 /// The largest payload of an entry, in bytes.
@@ -113,8 +113,14 @@ impl<R: Replicated> RaftNode<R> {
         maintenance::update_election(&inner, &metrics::current(&inner.raft));
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
+        let timing = tokio::spawn(timers::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
-        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, maintaining, trimming]);
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([
+            forming,
+            maintaining,
+            timing,
+            trimming,
+        ]);
         Ok(Self { inner })
     }
 
@@ -212,7 +218,7 @@ impl<R: Replicated> RaftNode<R> {
         self.inner.channels.election().record_witness(name, committed, all);
     }
 
-    /// Subscribes to the node's metrics.
+    /// Subscribes to the node's metrics. Signals changes of the role, term, leader, members and applied index.
     #[must_use]
     pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
         self.inner.metrics.clone()

@@ -3,4 +3,5 @@
 pub(crate) mod maintenance;
 pub(crate) mod publish;
 mod reachability;
+pub(crate) mod timers;
 pub(crate) mod trim;

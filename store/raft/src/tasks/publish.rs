@@ -30,7 +30,11 @@ pub(crate) async fn run<R: Replicated>(
             if *is_hung.borrow_and_update() && status.role == NodeRole::Leader {
                 status = NodeMetrics { role: NodeRole::Follower, leader_id: None, leader: None, ..status };
             }
-            sender.send_replace(channels.resolve_all(status));
+            let status = channels.resolve_all(status);
+            sender.send_if_modified(|current| {
+                let old = std::mem::replace(current, status);
+                wakes_subscribers(&old, current)
+            });
             match &metrics.running_state {
                 Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
                 Err(error) => Some(error.to_string()),
@@ -44,4 +48,12 @@ pub(crate) async fn run<R: Replicated>(
             Ok(()) = is_hung.changed() => {}
         }
     }
+}
+
+/// openraft reports after every tick and message, so the progress of replication alone wakes nobody.
+fn wakes_subscribers(old: &NodeMetrics, new: &NodeMetrics) -> bool {
+    let [old_members, new_members] = [old, new]
+        .map(|status| status.members.iter().map(|member| (member.raft_id, &member.node, member.voter)));
+    let [old, new] = [old, new].map(|status| (status.role, status.term, status.leader_id, status.applied));
+    old != new || old_members.ne(new_members)
 }

@@ -3,7 +3,7 @@
 //! Renewal uses local state, so that nodes whose certificates have all expired can regain quorum. A node that has
 //! missed a revocation does no harm, because the renewed certificate keeps its revoked origin.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::identity::{Identity, Role};
@@ -15,14 +15,20 @@ use super::{CredentialsService, invalid, save, unix_secs};
 use crate::replica::lock;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often an unchanged member list is compared with its file, in case a write failed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl CredentialsService {
     pub(crate) async fn maintain(self) {
         let mut last_error = None;
+        let (mut saved, mut saved_at) = (Vec::new(), Instant::now());
         while let Ok(tls) = self.tls() {
             self.enforce_revocations();
             let (cert, current) = (tls.files().cert.clone(), self.members());
-            tokio::task::spawn_blocking(move || members::save(&cert, &current)).await.ok();
+            if current != saved || saved_at.elapsed() > SAVE_INTERVAL {
+                (saved, saved_at) = (current.clone(), Instant::now());
+                tokio::task::spawn_blocking(move || members::save(&cert, &current)).await.ok();
+            }
             let error = self.renew_own().await.err().map(|status| status.message().to_owned());
             if let Some(error) = error.as_deref().filter(|_| error != last_error) {
                 // Log reference: A store node cannot renew its own certificate, and keeps trying. Fix the problem
