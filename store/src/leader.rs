@@ -16,7 +16,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use leasehold_proto::time::LocalTime;
-use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Outcome};
+use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome};
 use leasehold_store_core::manager::Token;
 use leasehold_store_raft::{NodeMetrics, NodeRole, ProposeError, RaftNode};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -29,7 +29,10 @@ use crate::replica::{Replica, STATES_INTERVAL, SharedReplica, lock};
 
 /// Maximum number of entries in flight.
 const IN_FLIGHT_MAX: usize = 4;
-/// Minimum interval between entries that only advance time.
+/// How long after an entry timers wait for the next one, before they get an entry of their own. A frontend with
+/// steady traffic reports more often.
+const TIMER_PAUSE: Duration = Duration::from_millis(80);
+/// Minimum interval between entries that only advance time, while timers are backlogged.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
 /// Delay before retrying a takeover.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -139,7 +142,9 @@ impl Leader {
                     Some(command) => self.waiting.push_back(command),
                     None => return Ok(()),
                 },
-                () = tokio::time::sleep(pause) => {}
+                // A frontend that is loading wants its next chunk at once, and a sleep lasts at least a millisecond.
+                () = tokio::task::yield_now(), if pause.is_zero() => {}
+                () = tokio::time::sleep(pause), if !pause.is_zero() => {}
             }
         }
     }
@@ -234,6 +239,7 @@ impl Leader {
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
             || replica.recent.open_second_ends_ms().is_some_and(|ends| ends <= unix_ms);
+        let may_tick = self.next_tick(&replica.machine) <= now;
         drop(replica);
         if spreads {
             self.last_spread = now;
@@ -244,7 +250,7 @@ impl Leader {
         }
         self.is_admin_turn = !is_admin_turn && !self.waiting.is_empty();
         if commands.is_empty() {
-            let ticks = due && self.in_flight.is_empty() && self.last_tick + TICK_PAUSE <= now;
+            let ticks = due && self.in_flight.is_empty() && may_tick;
             if !ticks {
                 return None;
             }
@@ -253,6 +259,12 @@ impl Leader {
         self.last_tick = now;
         self.upgrade_format();
         Some((origins, CommandBatch { format: self.format, stamp, unix_ms, commands }))
+    }
+
+    /// The earliest time for an entry that only advances time.
+    fn next_tick(&self, machine: &Machine) -> LocalTime {
+        let is_backlogged = machine.next_due().is_some_and(|due| due <= machine.time());
+        self.last_tick + if is_backlogged { TICK_PAUSE } else { TIMER_PAUSE }
     }
 
     /// Switches to this binary's format once all members support it. Switching earlier would stop members that run an
@@ -319,7 +331,7 @@ impl Leader {
         let manager_deadline = replica.manager.next_deadline().unwrap_or(LocalTime::NEVER);
         let due = match (replica.clock, replica.machine.next_due()) {
             (Some(clock), Some(due)) if self.in_flight.is_empty() => {
-                clock.local_at(due).max(self.last_tick + TICK_PAUSE)
+                clock.local_at(due).max(self.next_tick(&replica.machine))
             }
             _ => LocalTime::NEVER,
         };

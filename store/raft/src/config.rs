@@ -133,8 +133,8 @@ pub struct NodeConfig {
     pub timing: Timing,
     /// Number of applied entries between snapshots.
     pub snapshot_every_entries: u64,
-    /// Number of entries kept before the last snapshot, for lagging followers. Under steady load each renewal is one
-    /// entry, and the log must cover the restart of a node with millions of leases.
+    /// Number of entries kept before the last snapshot, for lagging followers. The log
+    /// must cover the restart of a node with millions of leases.
     pub keep_entries: u64,
     /// Limits the kept entries by size. The log is purged when it reaches twice this size, or eight times if
     /// a follower still needs it.
