@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_entry::Kind;
 use prost::Message;
@@ -117,14 +118,29 @@ pub(crate) fn entry_to(entry: &Entry) -> v1::RaftEntry {
         kind: Some(kind),
         checksum: 0,
     };
-    message.checksum = crc32fast::hash(&message.encode_to_vec());
+    message.checksum = checksum(&message);
     message
+}
+
+/// The CRC of an encoded entry whose `checksum` is zero, computed without copying the payload.
+fn checksum(message: &v1::RaftEntry) -> u32 {
+    let Some(Kind::Payload(payload)) = &message.kind else {
+        return crc32fast::hash(&message.encode_to_vec());
+    };
+    // The payload is the last field, so with an empty one the encoding ends in its length, a zero byte.
+    let mut header = v1::RaftEntry { kind: Some(Kind::Payload(Bytes::new())), ..*message }.encode_to_vec();
+    header.pop();
+    prost::encoding::encode_varint(payload.len() as u64, &mut header);
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&header);
+    hasher.update(payload);
+    hasher.finalize()
 }
 
 /// Verifies the checksum and decodes the entry.
 pub(crate) fn entry_from(mut message: v1::RaftEntry) -> Result<Entry, CodecError> {
     let found = std::mem::take(&mut message.checksum);
-    let computed = crc32fast::hash(&message.encode_to_vec());
+    let computed = checksum(&message);
     if message.format != ENTRY_FORMAT {
         return Err(CodecError::Format(message.format));
     }
@@ -195,8 +211,9 @@ mod tests {
         let membership = Membership::new(vec![BTreeSet::from([7])], nodes).unwrap();
         [
             EntryPayload::Blank,
-            EntryPayload::Normal(Payload(bytes::Bytes::from_static(b"something"))),
-            EntryPayload::Normal(Payload(bytes::Bytes::new())),
+            EntryPayload::Normal(Payload(Bytes::from_static(b"something"))),
+            EntryPayload::Normal(Payload(Bytes::from_static(&[7; 200]))),
+            EntryPayload::Normal(Payload(Bytes::new())),
             EntryPayload::Membership(membership),
         ]
         .into_iter()
@@ -209,6 +226,14 @@ mod tests {
     fn entries_round_trip() {
         for entry in entries() {
             assert_eq!(entry_from_bytes(&entry_to(&entry).encode_to_vec()).unwrap(), entry);
+        }
+    }
+
+    #[test]
+    fn checksum_is_that_of_the_encoded_entry() {
+        for mut message in entries().iter().map(entry_to) {
+            let stored = std::mem::take(&mut message.checksum);
+            assert_eq!(stored, crc32fast::hash(&message.encode_to_vec()));
         }
     }
 

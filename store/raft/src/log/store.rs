@@ -28,7 +28,7 @@ use crate::stop::Stop;
 use crate::types::{Entry, EntryPayload, LogId, Types, Vote};
 
 /// Size of the entry cache. Unsynced entries may exceed it.
-const CACHE_BYTES: usize = 16 << 20;
+const CACHE_BYTES: usize = 4 << 20;
 /// Maximum size of one read for replication. The first entry is returned even if it is larger.
 const READ_BYTES: usize = 2 << 20;
 /// Maximum number of entries per read, which bounds disk reads.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold_proto::v1::RaftDiskIdentity;
 use prost::Message;
-use rocksdb::{Cache, DB, Direction, IteratorMode, WriteBatch, WriteOptions};
+use rocksdb::{Cache, DB, WriteBatch, WriteOptions};
 
 use super::error::DiskError;
 use super::format::{self, META};
@@ -149,19 +149,18 @@ impl LogDb {
         mut visit: impl FnMut(u64, &[u8]) -> Result<bool, DiskError>,
     ) -> Result<(), DiskError> {
         let entries = format::column(&self.db, ENTRIES, &self.path)?;
-        let start = from.to_be_bytes();
-        let mode = IteratorMode::From(&start, Direction::Forward);
-        for item in self.db.iterator_cf_opt(entries, options::read_once(), mode) {
-            let (key, value) =
-                item.map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))?;
-            let index = key.as_ref().try_into().map(u64::from_be_bytes).map_err(|_| {
+        let mut rows = self.db.raw_iterator_cf_opt(entries, options::read_once());
+        rows.seek(from.to_be_bytes());
+        while let Some((key, value)) = rows.item() {
+            let index = key.try_into().map(u64::from_be_bytes).map_err(|_| {
                 DiskError::damaged(&self.path, format!("entries/{key:02x?}"), "the key is not 8 bytes")
             })?;
-            if index >= to || !visit(index, &value)? {
+            if index >= to || !visit(index, value)? {
                 break;
             }
+            rows.next();
         }
-        Ok(())
+        rows.status().map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))
     }
 
     fn meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
