@@ -25,7 +25,7 @@ use super::error::{ConnectError, TlsError};
 use super::established::Chain;
 use super::material::Material;
 use super::security::{Security, is_loopback};
-use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle};
+use super::stream::{FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle};
 use super::verify::ExpectedServer;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 
@@ -55,6 +55,7 @@ pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
     Ok(Endpoint::from(uri)
         // Each stream has its own window. A few unread streams must not use up the connection's and stall the rest.
         .initial_connection_window_size(1 << 30)
+        .max_frame_size(FRAME_BYTES_MAX)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true))

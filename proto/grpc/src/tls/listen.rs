@@ -29,7 +29,7 @@ use super::half_open::{HalfOpen, Source};
 use super::join::{self, JoinCall};
 use super::material::JOIN_PROTOCOL;
 use super::security::{Security, is_loopback};
-use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
+use super::stream::{FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
 use super::verify::certificate_info;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 use crate::identity::{Caller, PeerInfo};
@@ -53,6 +53,7 @@ pub fn server() -> tonic::transport::Server {
     tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_frame_size(FRAME_BYTES_MAX)
         .max_concurrent_streams(CALLS_PER_CONNECTION)
 }
 
@@ -359,6 +360,18 @@ impl AsyncRead for Connection {
 impl AsyncWrite for Connection {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().wire).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().wire).poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.wire.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -19,6 +19,9 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait for a ping response before closing the connection.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The largest HTTP/2 frame that a peer may send. Each frame costs it a system call.
+pub(super) const FRAME_BYTES_MAX: u32 = 60 << 10;
+
 /// Closes a connection from another task.
 #[derive(Debug, Default)]
 pub(super) struct StreamHandle {
@@ -121,6 +124,24 @@ impl AsyncWrite for PeerStream {
             Io::Plain(io) => Pin::new(io).poll_write(cx, bytes),
             Io::Tls(io) => Pin::new(io).poll_write(cx, bytes),
         }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let stream = self.get_mut();
+        stream.handle.check(cx)?;
+        match &mut stream.io {
+            Io::Plain(io) => Pin::new(io).poll_write_vectored(cx, parts),
+            Io::Tls(io) => Pin::new(io).poll_write_vectored(cx, parts),
+        }
+    }
+
+    /// Otherwise HTTP/2 sends a frame's header and its data in separate packets.
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
