@@ -1,10 +1,10 @@
-//! State machine cost per lease update: new leases and renewals, 512 per entry, on a table of 2^18 leases for one
-//! pair of frontends. Includes generating rows and events, but not Raft or the disk.
+//! State machine cost per lease update: new leases and renewals, 512 per entry, on a table of 2^18 relayed leases
+//! for one pair of frontends. Includes generating rows and events, but not Raft or the disk.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData, UpdateKind};
 use leasehold_proto::session::{RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
@@ -13,6 +13,7 @@ use leasehold_proto::types::{
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine, Outcome};
 use std::hint::black_box;
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -137,7 +138,7 @@ impl World {
                 ack_until: now + Duration::from_secs(108_000),
                 client_last_contact: now,
                 base_version: LogIndex(0),
-                extra: None,
+                extra: Some(relayed(n)),
             }
         });
         let updates = updates.collect();
@@ -151,6 +152,21 @@ impl World {
         let stamp = ClusterTime::from_millis(self.time_ms);
         (LogIndex(self.index), CommandBatch::new(stamp, vec![Command::Session(batch)]))
     }
+}
+
+/// A Relay-forward header with an Interface-Id for each client.
+fn relayed(client: u64) -> LeaseExtra {
+    let relay = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
+    let peer_address =
+        Ipv6Addr::from_bits(0xfe80 << 112 | u128::from(client.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
+    let relay_chain =
+        &[&[12, 0][..], &relay.octets(), &peer_address.octets(), &[0, 18, 0, 8], &client.to_be_bytes()]
+            .concat();
+    LeaseExtra::new(
+        Some(RelayData { peer_address, relay_chain, relay_source: Some((relay, 547)) }),
+        false,
+        None,
+    )
 }
 
 fn apply(c: &mut Criterion) {

@@ -117,10 +117,7 @@ impl Confirmation {
     }
 }
 
-/// One record of the lease store.
-///
-/// A store node uses about 160 bytes for the record, 80 or more for relay data and 150 for indexes. Saving much
-/// more would require a packed encoding, which every rule would have to unpack.
+/// One record of the lease store, as rules and messages use it. Tables keep a packed form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
     /// The leased address or prefix.
@@ -210,6 +207,3 @@ pub struct LeaseUpdate {
     pub base_version: LogIndex,
     pub extra: Option<LeaseExtra>,
 }
-
-// Millions of leases are kept in memory, so size matters. See docs/guides/planning.md.
-const _: () = assert!(size_of::<Lease>() <= 144);

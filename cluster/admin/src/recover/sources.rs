@@ -69,7 +69,7 @@ impl Source {
             network_version: machine.network().map_or(0, |network| network.version),
             frontends: frontends.map(ToString::to_string).collect(),
             pools: pools.map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits())).collect(),
-            leases: machine.leases_from(Bound::Unbounded).count() as u64,
+            leases: machine.lease_count() as u64,
             was_waiting: machine.grants_held_until() > machine.time(),
             ..Self::default()
         };

@@ -45,5 +45,5 @@ pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::versions::SOURCE_BYTES_MAX;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable, NameCounts,
-    ZoneQueues, lease_of_row,
+    SharedLease, ZoneQueues, lease_of_row,
 };

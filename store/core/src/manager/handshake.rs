@@ -307,10 +307,10 @@ impl SessionManager {
             }
             ToStore::Lookup { link, duid } => {
                 // Omit leases of other relationships: the frontend would receive no updates for them.
-                let is_relevant = |l: &&std::sync::Arc<leasehold_proto::lease::Lease>| {
+                let is_relevant = |l: &std::sync::Arc<leasehold_proto::lease::Lease>| {
                     machine.pool_concerns(l.pool, &frontend)
                 };
-                let leases = machine.leases_of_client(link, &duid).filter(is_relevant).cloned().collect();
+                let leases = machine.leases_of_client(link, &duid).filter(is_relevant).collect();
                 let response = FromStore::Lookup { link, duid, leases, index: machine.applied() };
                 self.out.push(ManagerOutput::Send(id, response));
             }

@@ -87,7 +87,7 @@ impl SessionManager {
                 let leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded));
                 let concerns = |pool| machine.pool_concerns(pool, frontend);
                 let (leases, last) = next_page(leases, len, |lease| lease.pool, concerns);
-                chunk.leases = leases.into_iter().cloned().collect();
+                chunk.leases = leases;
                 let has_registrations = machine.registrations_above(None).next().is_some();
                 match last {
                     Some(last) => Some(Load::Leases { after: Some(last.prefix) }),

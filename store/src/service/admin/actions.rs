@@ -116,7 +116,7 @@ impl AdminService {
                     lease.state_since_ms = ended.cluster_time_ms;
                     return Ok(ended);
                 }
-                Ok(view::lease(&replica, replica.machine.lease(prefix).ok_or_else(not_leased)?))
+                Ok(view::lease(&replica, replica.machine.lease(prefix).as_deref().ok_or_else(not_leased)?))
             }
             Outcome::LeaseFreed(false) => Err(not_leased()),
             other => Err(errors::unexpected(&other)),
@@ -205,10 +205,10 @@ fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Pref
     let mut all: BTreeSet<Prefix> =
         machine.reservations_at(Prefix::address(address)).map(|r| r.prefix).collect();
     if all.is_empty() {
-        return Ok(pool_lease.map(|lease| (lease.prefix, view::lease(replica, lease))));
+        return Ok(pool_lease.map(|lease| (lease.prefix, view::lease(replica, &lease))));
     }
     // After a reserved prefix is resized, the address is in two prefixes, only one of which is in use.
-    all.extend(pool_lease.map(|lease| lease.prefix));
+    all.extend(pool_lease.as_ref().map(|lease| lease.prefix));
     let mut matching = all.iter().filter(|prefix| length == 0 || u32::from(prefix.len_bits()) == length);
     let (Some(&prefix), None) = (matching.next(), matching.next()) else {
         let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
@@ -217,7 +217,7 @@ fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Pref
         )));
     };
     let fixed = machine.reservation(prefix).and_then(|reservation| machine.fixed_lease(reservation));
-    let info = match fixed.as_ref().or(pool_lease.filter(|lease| lease.prefix == prefix)) {
+    let info = match &fixed.or(pool_lease.filter(|lease| lease.prefix == prefix)) {
         Some(lease) => view::lease(replica, lease),
         None => {
             v1::LeaseInfo { fixed: true, cluster_time_ms: replica.time().as_millis(), ..Default::default() }

@@ -230,11 +230,11 @@ fn current_state(
     let network = machine.network().map(AsRef::as_ref);
     let (leases, addresses): (Vec<Arc<Lease>>, _) = match query {
         HistoryQuery::Address(address) => {
-            (machine.lease_covering(*address).into_iter().cloned().collect(), std::slice::from_ref(address))
+            (machine.lease_covering(*address).into_iter().collect(), std::slice::from_ref(address))
         }
         HistoryQuery::Client(duid) => {
             let links = network.iter().flat_map(|network| &network.links);
-            (links.flat_map(|link| machine.leases_of_client(link.id, duid)).cloned().collect(), unindexed)
+            (links.flat_map(|link| machine.leases_of_client(link.id, duid)).collect(), unindexed)
         }
     };
     let matches_client = |duid: &Duid| !matches!(query, HistoryQuery::Client(requested) if requested != duid);

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use leasehold_proto::host::{Host, HostKey};
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
 use leasehold_store_formats::relay_path;
 use leasehold_store_formats::search::Identifiers;
@@ -19,12 +22,9 @@ pub(super) fn displaced<'a>(
     let new: BTreeMap<_, _> = new.flat_map(reservations).collect();
     let added = new.clone().into_iter().filter(move |(prefix, _)| machine.reservation(*prefix).is_none());
     let from_pools = added.flat_map(move |(prefix, host)| {
-        let first = machine.lease_covering(prefix.bits()).map_or(prefix, |lease| lease.prefix.min(prefix));
-        machine
-            .leases_from(Bound::Included(first))
-            .take_while(move |lease| lease.prefix.overlaps(prefix))
+        pool_leases_at(machine, prefix)
             .filter(move |lease| lease.prefix != prefix || !is_client_of(&host.key, lease))
-            .map(move |lease| (host, lease.clone()))
+            .map(move |lease| (host, lease))
     });
     let fixed = old.flat_map(reservations).filter_map(move |(prefix, host)| {
         let lease = machine.fixed_lease(machine.reservation(prefix)?)?;
@@ -35,6 +35,19 @@ pub(super) fn displaced<'a>(
         .chain(from_pools)
         .filter(|(_, lease)| lease.state == LeaseState::Active)
         .map(|(host, lease)| (host, format!("client {} would lose {}", lease.binding.duid, lease.prefix)))
+}
+
+/// Returns `false` only if [`displaced`] would find nothing. `new` need not be valid.
+pub(super) fn may_displace(machine: &Machine, old: Option<&Host>, new: &v1::Host) -> bool {
+    let has_lease = |prefix: &Prefix| machine.reservation(*prefix).is_some_and(|r| r.lease.is_some());
+    !new.suffixes.is_empty()
+        || old.is_some_and(|old| old.fixed.iter().any(has_lease))
+        || new.fixed.iter().flat_map(convert::prefix).any(|at| pool_leases_at(machine, at).next().is_some())
+}
+
+fn pool_leases_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Arc<Lease>> {
+    let first = machine.lease_covering(prefix.bits()).map_or(prefix, |lease| lease.prefix.min(prefix));
+    machine.leases_from(Bound::Included(first)).take_while(move |lease| lease.prefix.overlaps(prefix))
 }
 
 /// Whether the lease shows that its client matches the key.

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
+use leasehold_store_core::machine::SharedLease;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -17,9 +17,9 @@ use super::view;
 use crate::replica::{SharedReplica, lock};
 use crate::search::leases_above;
 
-/// Leases in prefix order. Records are immutable, so each costs only a reference.
+/// Leases in prefix order. Each costs only a reference, until the state machine changes its page.
 pub(super) struct List {
-    pub(super) leases: Vec<Arc<Lease>>,
+    pub(super) leases: Vec<SharedLease>,
     pub(super) revision: v1::Revision,
     pub(super) cluster_time_ms: u64,
     pub(super) unix_ms: u64,
@@ -49,7 +49,9 @@ pub(super) async fn collect(
             let machine = &lock(replica).machine;
             for (prefix, lease) in leases_above(machine, after.take()).take(SCAN_LIMIT) {
                 after = Some(prefix);
-                leases.extend(lease.filter(|lease| filter.matches(lease, machine)));
+                leases.extend(
+                    lease.filter(|lease| filter.matches(lease, machine)).map(|lease| machine.share(lease)),
+                );
             }
         }
         // Read past the limit, since some leases may no longer match by the end.
@@ -69,18 +71,19 @@ pub(super) async fn collect(
             changed.iter().filter(|prefix| after.is_none_or(|last| **prefix <= last)).filter_map(|prefix| {
                 let fixed = machine.reservation(*prefix).and_then(|reserved| machine.fixed_lease(reserved));
                 fixed
-                    .or_else(|| machine.lease(*prefix).cloned())
+                    .or_else(|| machine.lease(*prefix))
                     .filter(|lease| filter.matches(lease, machine))
+                    .map(|lease| machine.share(lease))
             });
         let (cluster_time_ms, unix_ms) = view::now(&replica);
         let list = List { leases: reread.collect(), revision: replica.revision(), cluster_time_ms, unix_ms };
         (changed, list)
     };
     if !changed.is_empty() {
-        leases.retain(|lease| !changed.contains(&lease.prefix));
+        leases.retain(|lease| !changed.contains(&lease.prefix()));
         leases.append(&mut list.leases);
         // The sort only has to merge two sorted runs.
-        leases.sort_by_key(|lease| lease.prefix);
+        leases.sort_by_key(SharedLease::prefix);
     }
     leases.truncate(limit);
     Ok(List { leases, ..list })

@@ -44,7 +44,7 @@ impl AdminService {
                     let info = v1::LeaseInfo {
                         cluster_time_ms: list.cluster_time_ms,
                         unix_ms: list.unix_ms,
-                        ..view::lease(&replica, lease)
+                        ..view::lease(&replica, &lease.unpack())
                     };
                     bytes += info.encoded_len();
                     leases.push(info);

@@ -68,7 +68,7 @@ impl AdminService {
         };
         replica.record_event(&prefix.to_string(), &what, by, false);
         match replica.machine.lease(prefix) {
-            Some(lease) => Ok(view::lease(&replica, lease)),
+            Some(lease) => Ok(view::lease(&replica, &lease)),
             // The lease was freed immediately, and its pool keeps no record of it.
             None => Ok(v1::LeaseInfo {
                 lease: Some(v1::Lease {

@@ -96,5 +96,5 @@ fn matches_client(client: &Duid, wanted: &Duid) -> bool {
 /// there.
 pub(super) fn lease_covering(machine: &Machine, address: u128) -> Option<Arc<Lease>> {
     let fixed = machine.reservations_at(Prefix::address(address)).find_map(|r| machine.fixed_lease(r));
-    fixed.or_else(|| machine.lease_covering(address).cloned())
+    fixed.or_else(|| machine.lease_covering(address))
 }

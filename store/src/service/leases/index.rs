@@ -48,10 +48,11 @@ impl Index {
         });
         if let Some(entries) = missed {
             drop(replica);
-            entries.iter().flat_map(|entry| &entry.changes).for_each(|change| self.apply(change));
+            entries.iter().flat_map(|entry| entry.changes()).for_each(|change| self.apply(&change));
         } else {
             let all = replica.machine.all_held();
             drop(replica);
+            let all: Vec<_> = all.into_iter().map(|lease| lease.unpack()).collect();
             self.by_key = all.iter().flat_map(|lease| self.entries_of(lease)).collect();
             self.relayed.clear();
             all.iter().for_each(|lease| self.count_relayed(lease, 1));

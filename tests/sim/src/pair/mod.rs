@@ -25,6 +25,7 @@ use leasehold_store_core::manager::{
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv6Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How far time moves in one step.
@@ -257,8 +258,8 @@ impl Pair {
 
     /// The store's record of a lease.
     #[must_use]
-    pub fn lease(&self, prefix: Prefix) -> Option<&Lease> {
-        self.machine.lease(prefix).map(AsRef::as_ref)
+    pub fn lease(&self, prefix: Prefix) -> Option<Arc<Lease>> {
+        self.machine.lease(prefix)
     }
 
     /// The state of a lease in the store's record.

@@ -36,7 +36,7 @@ impl World {
                     continue;
                 }
                 let record = machine.lease(update.prefix);
-                if record.is_some_and(|r| r.state != LeaseState::Free) {
+                if record.as_ref().is_some_and(|r| r.state != LeaseState::Free) {
                     continue;
                 }
                 let owners = owners.get_or_insert_with(|| {

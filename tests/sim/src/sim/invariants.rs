@@ -120,11 +120,11 @@ impl World {
             binding.duid.as_bytes() == duid && binding.kind == kind && binding.iaid.0 == iaid
         });
         // Remaining time according to the record, and according to the highest acknowledgement for this assignment.
-        let left = record.map_or(Duration::ZERO, |r| r.valid_until.saturating_since(now_at_least));
+        let left = record.as_ref().map_or(Duration::ZERO, |r| r.valid_until.saturating_since(now_at_least));
         let highest_acked =
             self.acknowledged.get(&(prefix, duid.to_vec(), iaid)).copied().unwrap_or_default();
         // A handover can raise the acknowledged time without an update.
-        let highest_acked = record.map_or(highest_acked, |r| r.acked_until.max(highest_acked));
+        let highest_acked = record.as_ref().map_or(highest_acked, |r| r.acked_until.max(highest_acked));
         let acknowledged = highest_acked.saturating_since(now_at_least);
         // The Reply may have been computed under the current configuration or an earlier one.
         let networks = front.networks_before.iter().chain(front.engine.network());

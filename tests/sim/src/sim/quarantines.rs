@@ -78,7 +78,7 @@ impl World {
             self.quarantines.held_until.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
         let held = held.filter(|lease| lease.state == LeaseState::Abandoned);
         let requests: Vec<Command> =
-            held.map(|lease| quarantine_command(lease, QuarantineAction::Lift)).collect();
+            held.map(|lease| quarantine_command(&lease, QuarantineAction::Lift)).collect();
         requests.into_iter().for_each(|request| self.submit(request));
     }
 

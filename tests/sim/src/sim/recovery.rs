@@ -111,7 +111,7 @@ impl World {
             for association in &client.associations {
                 for (prefix, _) in association.leases.iter().filter(|l| l.1 > now) {
                     let fixed = machine.reservation(*prefix).and_then(|r| machine.fixed_lease(r));
-                    let recorded = machine.lease(*prefix).into_iter().chain(&fixed).any(|l| {
+                    let recorded = machine.lease(*prefix).iter().chain(&fixed).any(|l| {
                         l.binding.duid.as_bytes() == client.duid
                             && (l.state == LeaseState::Active || (is_infinite && l.state.awaits_freeing()))
                     });

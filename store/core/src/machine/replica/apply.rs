@@ -237,7 +237,7 @@ impl Machine {
                 Ok(Import::Fixed(lease, _)) => {
                     let displaced =
                         self.leases.get(&lease.prefix).filter(|old| old.binding.duid != lease.binding.duid);
-                    if let Some(ended) = displaced.and_then(|old| import::expired_record(&self.cluster, old))
+                    if let Some(ended) = displaced.and_then(|old| import::expired_record(&self.cluster, &old))
                     {
                         self.put_imported(ended, out);
                     }
@@ -260,8 +260,8 @@ impl Machine {
                 StoreEvent::Lease(Arc::new(lease.clone())),
             );
         }
-        let is_displaced = |old: &&Arc<Lease>| old.binding != lease.binding;
-        if let Some(old) = self.leases.get(&lease.prefix).filter(is_displaced).cloned() {
+        let is_displaced = |old: &Arc<Lease>| old.binding != lease.binding;
+        if let Some(old) = self.leases.get(&lease.prefix).filter(is_displaced) {
             let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
             changes::record_lease_change(
                 &self.sessions,
@@ -269,7 +269,7 @@ impl Machine {
                 &self.leases,
                 &mut self.activity,
                 Some(old),
-                &ended,
+                &Arc::new(ended),
             );
         }
         if lease.state != LeaseState::Expired {

@@ -94,7 +94,11 @@ impl Machine {
         }
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
-            RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
+            RowKey::Host(_) => self.hosts.finish_loading(),
+            RowKey::Reservation(prefix) => {
+                self.reservations.finish_loading();
+                self.reservations.detach(prefix, applied);
+            }
             RowKey::Credentials => self.drop_tokens(),
             RowKey::Name(address) => self.name_writer().requeue_restored(address),
             RowKey::Range(range) => {
@@ -160,9 +164,8 @@ impl Machine {
             trust_renewals: options.trust_renewals,
             same_hosts: options.ahead_seed.is_some(),
         };
-        unconfirmed::mark_restored(&self.cluster, &mut self.leases, &mut self.reservations, evidence);
+        unconfirmed::mark_restored(&mut self.cluster, &mut self.leases, &mut self.reservations, evidence);
         versions::save_initial_version(&mut self.cluster);
-        self.leases.compact();
         self.rebuild_indexes();
         // The old cluster may have run on after the export, and added or extended pools that these rows do not show
         // (R7).

@@ -78,9 +78,9 @@ impl Machine {
     fn lease_events(&self, held: &[HeldChange], changes: &[Change]) -> Vec<LeaseEvent> {
         let held_now = |at| held_at(&self.cluster, &self.sessions, &self.leases, &self.reservations, at);
         // The lease of each changed address, according to the events so far.
-        let mut announced: BTreeMap<Prefix, Option<&Arc<Lease>>> = held
+        let mut announced: BTreeMap<Prefix, Option<Arc<Lease>>> = held
             .iter()
-            .filter_map(|HeldChange { old, new }| Some((old.as_ref().or(new.as_ref())?.prefix, old.as_ref())))
+            .filter_map(|HeldChange { old, new }| Some((old.as_ref().or(new.as_ref())?.prefix, old.clone())))
             .collect();
         let early_ends =
             changes.iter().filter_map(|Change { kind, record, frontend }| match (kind, record) {
@@ -100,13 +100,16 @@ impl Machine {
             }
             let last = announced.entry(lease.prefix).or_insert_with(|| held_now(lease.prefix));
             // A fixed lease can be released after its expiry was announced.
-            if lease.version == self.cluster.applied || last.is_some_and(|last| last.binding == lease.binding)
+            if lease.version == self.cluster.applied
+                || last.as_ref().is_some_and(|last| last.binding == lease.binding)
             {
-                self.compare(last.take(), Some(lease), &mut events);
+                self.compare(last.take().as_ref(), Some(lease), &mut events);
                 events.push((*kind, Arc::clone(lease), frontend.clone()));
             }
         }
-        announced.into_iter().for_each(|(at, last)| self.compare(last, held_now(at), &mut events));
+        announced
+            .into_iter()
+            .for_each(|(at, last)| self.compare(last.as_ref(), held_now(at).as_ref(), &mut events));
         events
     }
 

@@ -33,14 +33,11 @@ pub fn check(machine: &Machine) -> Result<(), String> {
 /// Identifies the overlapping records.
 pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
     let mut last: Option<Prefix> = None;
-    for (prefix, lease) in machine.leases.iter() {
-        if lease.prefix != *prefix {
-            return Err(format!("the record of {prefix} says {}", lease.prefix));
-        }
-        if let Some(before) = last.filter(|b| b.overlaps(*prefix)) {
+    for prefix in machine.leases.range(..).map(|lease| lease.prefix) {
+        if let Some(before) = last.filter(|b| b.overlaps(prefix)) {
             return Err(format!("{before} and {prefix} overlap"));
         }
-        last = Some(*prefix);
+        last = Some(prefix);
     }
     Ok(())
 }
@@ -69,7 +66,7 @@ pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), Stri
         let at = Prefix::address(*address);
         let conflicts =
             |l: &Lease| l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid);
-        if machine.lease_covering(*address).is_some_and(|l| conflicts(l)) {
+        if machine.lease_covering(*address).is_some_and(|l| conflicts(&l)) {
             return Err(format!("{at} is registered and leased"));
         }
         if registration.address != *address || registration.has_ended() {

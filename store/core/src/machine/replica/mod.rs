@@ -1,7 +1,7 @@
 //! [`Machine`] owns the tables and lends them to the rules. No other module can access its fields.
 //!
 //! `apply`, `network`, `timers` and `bootstrap` call the rules in an order that is part of the log format. `rows`
-//! saves and loads the tables. `queries`, `pool_view` and `invariants` only read them.
+//! saves and loads the tables. `queries`, `leases`, `pool_view` and `invariants` only read them.
 
 mod apply;
 mod bootstrap;
@@ -10,6 +10,7 @@ mod data_loss;
 mod handover;
 pub(crate) mod hooks;
 pub mod invariants;
+mod leases;
 mod network;
 pub(crate) mod pool_view;
 pub(crate) mod queries;

@@ -151,7 +151,7 @@ impl Machine {
         let spans =
             spans.filter_map(|prefix| geometry.slots_between(prefix.bits(), prefix.last_bits().min(last)));
         let has_no_lease = |slot: &u64| {
-            self.leases.get(&geometry.prefix_at(*slot)).is_none_or(|lease| lease.state == LeaseState::Free)
+            self.leases.packed(geometry.prefix_at(*slot)).is_none_or(|lease| lease.state == LeaseState::Free)
         };
         spans.flat_map(|(first, last)| first..=last).filter(has_no_lease).collect()
     }
@@ -251,7 +251,7 @@ impl Machine {
         let held = self
             .leases
             .range(geometry.prefix_at(first)..=geometry.prefix_at(last))
-            .filter(|(_, l)| l.pool == range.pool && l.state != LeaseState::Free);
+            .filter(|l| l.pool == range.pool && l.state != LeaseState::Free);
         u64::try_from(held.count()).unwrap_or(u64::MAX)
     }
 }

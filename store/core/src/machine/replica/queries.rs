@@ -9,10 +9,10 @@ use crate::machine::rules::hosts::obstacles::Obstacle;
 use crate::machine::rules::hosts::{fixed_leases, lookup};
 use crate::machine::rules::import::import_result;
 use crate::machine::rules::leases::adoption::{self, Promiser};
+use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
 use crate::machine::rules::ranges::ahead::grants_during_wait;
-use crate::machine::rules::{held, membership};
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, ZoneQueues};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::{Host, HostKey, Reservation};
@@ -196,28 +196,6 @@ impl Machine {
         self.pools.get(&id).map(|p| &p.pool)
     }
 
-    /// A lease by address or prefix.
-    #[must_use]
-    pub fn lease(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
-        self.leases.get(&prefix)
-    }
-
-    /// The lease whose address or prefix contains an address.
-    #[must_use]
-    pub fn lease_covering(&self, address: u128) -> Option<&Arc<Lease>> {
-        self.leases.covering(address)
-    }
-
-    /// Leases starting at `from`, in prefix order. Read them in chunks to avoid holding the lock for long.
-    pub fn leases_from(&self, from: Bound<Prefix>) -> impl Iterator<Item = &Arc<Lease>> {
-        self.leases.range((from, Bound::Unbounded)).map(|(_, l)| l)
-    }
-
-    /// Every lease of one client on one link.
-    pub fn leases_of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = &Arc<Lease>> {
-        self.leases.of_client(link, duid)
-    }
-
     /// Whether a frontend is, or recently was, a partner in the pool's relationship.
     #[must_use]
     pub(crate) fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
@@ -261,12 +239,6 @@ impl Machine {
         // A frontend hands over only once.
         let is_possible = old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
         old.awaited().filter(move |_| is_possible && self.cluster.grants_are_held())
-    }
-
-    /// All leases that clients may be using, in unspecified order.
-    #[must_use]
-    pub fn all_held(&self) -> Vec<Arc<Lease>> {
-        held::all(&self.cluster, &self.sessions, &self.leases, &self.reservations)
     }
 
     /// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.

@@ -13,6 +13,7 @@ use crate::machine::tables::{
 };
 use crate::row::{Row, RowError};
 use leasehold_proto::convert::{ConvertError, address};
+use leasehold_proto::host::Host;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::lease::TYPICAL_LEASE_LEN;
 use leasehold_proto::network::Network;
@@ -76,7 +77,7 @@ impl Machine {
             .chain(self.pools.keys().map(|k| RowKey::Pool(*k)))
             .chain(self.sessions.keys().map(|k| RowKey::Session(*k)))
             .chain(self.ranges.keys().map(|k| RowKey::Range(*k)))
-            .chain(self.leases.keys().map(|k| RowKey::Lease(*k)))
+            .chain(self.leases.range(..).map(|lease| RowKey::Lease(lease.prefix)))
             .chain([RowKey::Draining])
             .chain(self.leases.conflicts.keys().map(|k| RowKey::Conflict(*k)))
             .chain([RowKey::Written])
@@ -137,7 +138,7 @@ impl Machine {
                 v1::QuarantineRow { until_ms: self.leases.quarantines.get(&prefix)?.as_millis() }
                     .encode_to_vec()
             }
-            RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
+            RowKey::Host(number) => self.hosts.get(&number)?.encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
         })
     }
@@ -177,27 +178,49 @@ impl Machine {
     /// If a row is invalid or was written by a newer release.
     pub fn from_rows(rows: &mut dyn Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Self, RowError> {
         let mut machine = Self::default();
-        let mut leases = Vec::new();
         for (key, value) in rows {
-            let result = RowKey::decode(&key).and_then(|kind| match kind {
-                RowKey::Lease(_) => Lease::decode(&value)
-                    .map(|lease| leases.push((lease.prefix, Arc::new(lease))))
-                    .map_err(text),
-                _ => machine.load_row(kind, &value),
-            });
-            result.map_err(|detail| RowError { key, detail })?;
+            machine.load(&key, &value)?;
         }
-        machine.leases.load_all(leases);
-        // During a restore, the final bootstrap command builds the indexes.
-        if !machine.cluster.restoring {
-            machine.rebuild_indexes();
-        }
+        machine.finish_loading();
         Ok(machine)
+    }
+
+    /// Adds the next row, in key order, to a new state machine. It is unusable until [`Machine::finish_loading`].
+    ///
+    /// # Errors
+    /// If the row is invalid or was written by a newer release.
+    pub fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+        let result = RowKey::decode(key).and_then(|kind| self.load_row(kind, value));
+        result.map_err(|detail| RowError { key: key.to_vec(), detail })
+    }
+
+    pub fn finish_loading(&mut self) {
+        self.hosts.finish_loading();
+        self.reservations.finish_loading();
+        // During a restore, the final bootstrap command builds the indexes.
+        if !self.cluster.restoring {
+            self.rebuild_indexes();
+        }
+    }
+
+    /// Moves out the tables that grow with the number of clients, so that they can be freed. What remains, such as the
+    /// cluster's identity and credentials, may only be read.
+    #[must_use]
+    pub fn take_records(&mut self) -> Self {
+        Self {
+            leases: std::mem::take(&mut self.leases),
+            registrations: std::mem::take(&mut self.registrations),
+            hosts: std::mem::take(&mut self.hosts),
+            reservations: std::mem::take(&mut self.reservations),
+            dns: std::mem::take(&mut self.dns),
+            timers: std::mem::take(&mut self.timers),
+            ..Self::default()
+        }
     }
 
     /// Rebuilds all derived state after a restart or restore.
     pub(super) fn rebuild_indexes(&mut self) {
-        self.leases.rebuild_indexes(&self.pools);
+        self.leases.recount(&self.pools);
         cleanup::find_unsettled(&mut self.sessions, &mut self.pools);
         self.rebuild_timers();
     }
@@ -216,7 +239,7 @@ impl Machine {
             RowKey::Pool(id) => self.pools.load(id, PoolState::from_row(&decode(value)?)?),
             RowKey::Session(epoch) => self.sessions.load(epoch, Session::from_row(&decode(value)?)?),
             RowKey::Range(range) => self.ranges.load(range, RangeState::from_row(&decode(value)?)),
-            RowKey::Lease(_) => self.leases.load(Lease::decode(value).map_err(text)?),
+            RowKey::Lease(_) => self.leases.load(&Lease::decode(value).map_err(text)?),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
                 for frontend in &row.frontends {
@@ -267,9 +290,7 @@ impl Machine {
                 let row: v1::QuarantineRow = decode(value)?;
                 self.leases.quarantines.load(prefix, ClusterTime::from_millis(row.until_ms));
             }
-            RowKey::Host(number) => {
-                self.hosts.load(number, (&decode::<v1::Host>(value)?).try_into().map_err(text)?)
-            }
+            RowKey::Host(number) => self.hosts.load(number, Host::decode(value).map_err(text)?),
             RowKey::Reservation(_) => self.reservations.load(decode(value)?).map_err(text)?,
         }
         Ok(())

@@ -16,7 +16,12 @@ impl Machine {
         let deadline = if self.leases.more_to_free || self.pools.more_to_settle {
             Some(self.cluster.time)
         } else {
-            self.timers.first()
+            self.timers
+                .first()
+                .map(|(deadline, _)| deadline)
+                .into_iter()
+                .chain(self.leases.earliest_timer())
+                .min()
         };
         deadline
             .into_iter()
@@ -31,7 +36,7 @@ impl Machine {
     pub(super) fn run_due(&mut self, out: &mut Applied) {
         let mut fired = 0;
         while fired < STEP_MAX {
-            let Some((deadline, timer)) = self.timers.pop_due(self.cluster.time) else { return };
+            let Some((deadline, timer)) = self.pop_due() else { return };
             let actual = match timer {
                 Timer::Session(epoch) => self.session_writer().next_session_timer(epoch),
                 Timer::Lease(prefix) => lease_deadline(&self.cluster, &self.pools, &self.leases, prefix),
@@ -44,7 +49,10 @@ impl Machine {
             };
             if actual > deadline {
                 // Stale timer. Requeue it even if the actual deadline has also passed, to preserve the order.
-                self.timers.schedule(actual, timer);
+                match timer {
+                    Timer::Lease(prefix) => self.leases.schedule(prefix, actual),
+                    _ => self.timers.schedule(actual, timer),
+                }
                 continue;
             }
             fired += usize::from(match timer {
@@ -56,10 +64,23 @@ impl Machine {
         }
     }
 
+    /// Removes the earliest timer if it is due.
+    fn pop_due(&mut self) -> Option<(ClusterTime, Timer)> {
+        let now = self.cluster.time;
+        let of_lease = self.leases.first_due(now).map(|(deadline, prefix)| (deadline, Timer::Lease(prefix)));
+        let other = self.timers.first().filter(|(deadline, _)| *deadline <= now);
+        let (deadline, timer) = of_lease.into_iter().chain(other).min()?;
+        match timer {
+            Timer::Lease(prefix) => self.leases.schedule(prefix, ClusterTime::NEVER),
+            _ => self.timers.cancel(deadline, timer),
+        }
+        Some((deadline, timer))
+    }
+
     /// Rebuilds all timers from the records, after a restart or a configuration change that moves deadlines.
     pub(super) fn rebuild_timers(&mut self) {
         self.timers = Timers::default();
-        writer::schedule_leases(&self.cluster, &self.pools, &mut self.leases, &mut self.timers);
+        writer::schedule_leases(&self.cluster, &self.pools, &mut self.leases);
         registrations::schedule_registrations(&self.registrations, &mut self.timers);
         self.session_writer().schedule_sessions();
     }

@@ -26,7 +26,7 @@ pub(crate) fn record_lease_change(
     leases: &LeaseTable,
     activity: &mut Activity,
     old: Option<Arc<Lease>>,
-    new: &Lease,
+    new: &Arc<Lease>,
 ) {
     if activity.changes.is_none() {
         return;
@@ -42,9 +42,9 @@ pub(crate) fn record_lease_change(
             if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra {
                 return;
             }
-            (ChangeKind::Renewed, Arc::new(new.clone()))
+            (ChangeKind::Renewed, Arc::clone(new))
         }
-        (_, LeaseState::Active) => (ChangeKind::Leased, Arc::new(new.clone())),
+        (_, LeaseState::Active) => (ChangeKind::Leased, Arc::clone(new)),
         (None, _) => return,
         (Some(old), LeaseState::Released) => (ChangeKind::Released, old),
         (Some(old), LeaseState::Expired) => (ChangeKind::Expired, old),

@@ -4,7 +4,7 @@
 //! DN-15). Likewise, a fixed lease counts until every session has reported after its expiry.
 
 use crate::machine::outcome::{Applied, HeldChange};
-use crate::machine::tables::{Cluster, LeaseChange, LeaseTable, ReservationTable, SessionTable};
+use crate::machine::tables::{Cluster, LeaseChange, LeaseTable, ReservationTable, SessionTable, SharedLease};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
@@ -18,7 +18,11 @@ fn held<'l>(
     reported_until: ClusterTime,
 ) -> Option<&'l Arc<Lease>> {
     let fixed = fixed.filter(|lease| lease.state == LeaseState::Active && reported_until < lease.valid_until);
-    fixed.or(pool_lease.filter(|lease| matches!(lease.state, LeaseState::Active | LeaseState::Expired)))
+    fixed.or(pool_lease.filter(|lease| is_held(lease.state)))
+}
+
+fn is_held(pool_lease: LeaseState) -> bool {
+    matches!(pool_lease, LeaseState::Active | LeaseState::Expired)
 }
 
 fn is_equivalent(old: &Lease, new: &Lease) -> bool {
@@ -30,14 +34,19 @@ pub(crate) fn all_reported_until(cluster: &Cluster, sessions: &SessionTable) -> 
     sessions.values().filter(|session| !session.closed).map(|s| s.extended_at).fold(cluster.time, Ord::min)
 }
 
-pub(crate) fn held_at<'a>(
-    cluster: &'a Cluster,
-    sessions: &'a SessionTable,
-    leases: &'a LeaseTable,
-    reservations: &'a ReservationTable,
+pub(crate) fn held_at(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
     prefix: Prefix,
-) -> Option<&'a Arc<Lease>> {
-    held(reservations.fixed_lease(prefix), leases.get(&prefix), all_reported_until(cluster, sessions))
+) -> Option<Arc<Lease>> {
+    held(
+        reservations.fixed_lease(prefix),
+        leases.get(&prefix).as_ref(),
+        all_reported_until(cluster, sessions),
+    )
+    .cloned()
 }
 
 /// All leases that clients may be using, in unspecified order.
@@ -46,14 +55,14 @@ pub(crate) fn all(
     sessions: &SessionTable,
     leases: &LeaseTable,
     reservations: &ReservationTable,
-) -> Vec<Arc<Lease>> {
+) -> Vec<SharedLease> {
     let reported_until = all_reported_until(cluster, sessions);
     let fixed =
         reservations.above(None).filter_map(|reserved| held(reserved.lease.as_ref(), None, reported_until));
-    let pool_leases = leases
-        .values()
-        .filter(|lease| held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none());
-    fixed.chain(pool_leases.filter_map(|lease| held(None, Some(lease), reported_until))).cloned().collect()
+    let pool_leases = leases.share(.., |lease| {
+        is_held(lease.state) && held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none()
+    });
+    fixed.cloned().map(SharedLease::from).chain(pool_leases).collect()
 }
 
 /// Collects the entry's changes to held leases, and the leases to reindex. `reported_before` is
@@ -96,8 +105,8 @@ pub(crate) fn collect_held_changes(
     for (prefix, before) in &fixed_before {
         let pool_lease = leases.get(prefix);
         push(
-            held(before.as_ref(), pool_lease, reported_before),
-            held(reservations.fixed_lease(*prefix), pool_lease, reported_until),
+            held(before.as_ref(), pool_lease.as_ref(), reported_before),
+            held(reservations.fixed_lease(*prefix), pool_lease.as_ref(), reported_until),
         );
     }
     if !fixed_before.is_empty() {

@@ -136,7 +136,7 @@ impl ImportChecker<'_> {
             .get(&prefix)
             .filter(|old| self.is_unexpired(old) || old.state == LeaseState::Abandoned);
         let mut others =
-            self.fixed_leases_at(prefix).chain(pool_lease).filter(|old| old.binding.duid != *duid);
+            self.fixed_leases_at(prefix).chain(&pool_lease).filter(|old| old.binding.duid != *duid);
         // A disconnected frontend may have extended another client's apparently expired lease (R2).
         let is_in_doubt = !self.knows_all_promises()
             && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if last != duid);
@@ -180,9 +180,7 @@ impl ImportChecker<'_> {
     /// Checks a new pool lease against the existing record.
     fn check_pool_import(&self, candidate: &Candidate<'_>, lease: Lease) -> Result<Import, &'static str> {
         let &Candidate { raw, prefix, replace, .. } = candidate;
-        // Records do not overlap, so only the last one starting before the end can conflict.
-        let last = self.leases.range(..=Prefix::address(prefix.last_bits())).next_back();
-        let Some((_, old)) = last.filter(|(other, _)| other.overlaps(prefix)) else {
+        let Some(old) = &self.leases.overlapping(prefix).next() else {
             return Ok(Import::Record(lease));
         };
         if (old.prefix, old.pool) != (prefix, lease.pool) {
@@ -245,8 +243,10 @@ impl ImportChecker<'_> {
         {
             return Import::EndOfFixed(fixed.prefix);
         }
-        let old = prefix.and_then(|prefix| self.leases.get(&prefix)).filter(is_match);
-        old.and_then(|old| expired_record(self.cluster, old))
+        let old = prefix.and_then(|prefix| self.leases.get(&prefix));
+        old.as_ref()
+            .filter(is_match)
+            .and_then(|old| expired_record(self.cluster, old))
             .map_or(Import::Nothing(ImportChange::Ended), Import::Record)
     }
 

@@ -68,7 +68,7 @@ fn zone_of(update: Option<&ZoneUpdate>) -> Option<&str> {
 pub(crate) fn is_unconfirmed(leases: &LeaseTable, reservations: &ReservationTable, prefix: Prefix) -> bool {
     let fixed = reservations.shared(prefix).filter(|reserved| reserved.lease.is_some());
     let confirmation =
-        fixed.map(|reserved| reserved.confirmation).or_else(|| Some(leases.get(&prefix)?.confirmation));
+        fixed.map(|reserved| reserved.confirmation).or_else(|| Some(leases.packed(prefix)?.confirmation));
     confirmation.is_some_and(|confirmation| !confirmation.is_confirmed())
 }
 
@@ -109,7 +109,7 @@ pub(crate) struct NameWriter<'a> {
 }
 
 impl NameWriter<'_> {
-    fn held(&self, address: u128) -> Option<&Arc<Lease>> {
+    fn held(&self, address: u128) -> Option<Arc<Lease>> {
         held_at(self.cluster, self.sessions, self.leases, self.reservations, Prefix::address(address))
     }
 
@@ -178,7 +178,7 @@ impl NameWriter<'_> {
                 other.binding.duid != lease.binding.duid && other.binding.link == lease.binding.link;
             let rank =
                 |lease: &Lease| (is_neighbour && self.is_settled_fixed(lease), lease.client_last_contact);
-            match rank(other).cmp(&rank(lease)) {
+            match rank(&other).cmp(&rank(lease)) {
                 Ordering::Greater => return None,
                 Ordering::Less => stale.push(other.prefix.bits()),
                 Ordering::Equal => {}
@@ -233,7 +233,7 @@ impl NameWriter<'_> {
         });
         let addresses: BTreeSet<_> = rows.map(|(at, _)| at).chain(reserved).collect();
         for address in addresses {
-            self.sync_address(address, self.held(address).cloned().as_deref());
+            self.sync_address(address, self.held(address).as_deref());
         }
     }
 
@@ -293,7 +293,7 @@ impl NameWriter<'_> {
     }
 
     fn name_at(&self, address: u128) -> Option<NameRow> {
-        self.desired_name_and_stale(self.held(address)?).map(|(row, _)| row)
+        self.desired_name_and_stale(self.held(address).as_deref()?).map(|(row, _)| row)
     }
 
     /// Retries a freed name for one of the clients that found it taken.
@@ -335,7 +335,7 @@ impl NameWriter<'_> {
             && result.removing
             && self.dns.get(&address).is_some_and(|next| !next.removing)
         {
-            self.sync_address(address, self.held(address).cloned().as_deref());
+            self.sync_address(address, self.held(address).as_deref());
         }
         Some(())
     }

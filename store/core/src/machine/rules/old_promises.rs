@@ -36,7 +36,8 @@ pub(crate) fn expiry(
     // A disconnected frontend may keep renewing a lease until `acked_until`, which may stem from a longer
     // lifetime than is configured now (R4).
     let mclt = pools.values().map(|state| state.worst_case_limits().mclt).max().unwrap_or_default();
-    let acknowledged = leases.values().map(|lease| lease.acked_until).filter(|a| *a < ClusterTime::NEVER);
+    let acknowledged =
+        leases.range(..).map(|lease| lease.without_extra().acked_until).filter(|a| *a < ClusterTime::NEVER);
     let acknowledged = acknowledged.max().map_or(ClusterTime::ZERO, |until| {
         let until = until + mclt;
         until + cluster.timing().margin(until.saturating_since(cluster.time))

@@ -8,7 +8,7 @@ use super::leases::handed_over::end_if_freed;
 use super::leases::writer::LeaseWriter;
 use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
 use crate::machine::outcome::Applied;
-use crate::machine::tables::{Cluster, LeaseTable, ReservationTable};
+use crate::machine::tables::{Cluster, LeaseTable, ReservationTable, RowKey};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -29,7 +29,7 @@ pub(crate) struct Evidence {
 
 /// Marks the records of a restore. Cluster time must still be that of the rows.
 pub(crate) fn mark_restored(
-    cluster: &Cluster,
+    cluster: &mut Cluster,
     leases: &mut LeaseTable,
     reservations: &mut ReservationTable,
     evidence: Evidence,
@@ -50,10 +50,11 @@ pub(crate) fn mark_restored(
         _ => before.max(Confirmation::Outdated),
     };
     if !is_off(Mechanism::UnconfirmedLeases) {
-        leases.set_confirmations(|lease| match lease.state {
+        let changed = leases.set_confirmations(|lease| match lease.state {
             LeaseState::Free => Confirmation::Confirmed,
             _ => doubt(lease.confirmation, Some(lease)),
         });
+        changed.into_iter().for_each(|prefix| cluster.touch(RowKey::Lease(prefix)));
     }
     // A port reservation and a waiting one change clients without any change to the hosts.
     let doubtful = reservations.values().filter(|record| {
@@ -62,8 +63,8 @@ pub(crate) fn mark_restored(
     });
     for mut record in doubtful.cloned().collect::<Vec<_>>() {
         let shared = record.shared_mut();
-        let lease = shared.lease.as_ref().or_else(|| leases.get(&shared.prefix));
-        shared.confirmation = doubt(shared.confirmation, lease.map(AsRef::as_ref));
+        let lease = shared.lease.clone().or_else(|| leases.get(&shared.prefix));
+        shared.confirmation = doubt(shared.confirmation, lease.as_deref());
         reservations.put_silently(record);
     }
 }
@@ -71,7 +72,7 @@ pub(crate) fn mark_restored(
 /// A confirmed copy of an unconfirmed lease.
 fn confirmed(leases: &LeaseTable, prefix: Prefix) -> Option<Lease> {
     let lease = leases.get(&prefix).filter(|lease| !lease.confirmation.is_confirmed())?;
-    Some(Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(lease) })
+    Some(Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(&lease) })
 }
 
 fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
@@ -115,9 +116,10 @@ fn is_proved(cluster: &Cluster, confirmation: Confirmation) -> bool {
         || confirmation == Confirmation::HandedOver && cluster.old_frontends.is_complete()
 }
 
-fn lease_to_settle<'a>(cluster: &Cluster, leases: &'a LeaseTable) -> Option<&'a Lease> {
-    let lease = leases.get(leases.unconfirmed().first()?)?;
-    (!cluster.old_promises_may_hold() || cluster.old_frontends.is_complete()).then_some(lease.as_ref())
+fn lease_to_settle(cluster: &Cluster, leases: &LeaseTable) -> Option<(Prefix, Confirmation)> {
+    let lease = leases.packed(*leases.unconfirmed().first()?)?;
+    (!cluster.old_promises_may_hold() || cluster.old_frontends.is_complete())
+        .then_some((lease.prefix, lease.confirmation))
 }
 
 fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> Option<Prefix> {
@@ -129,7 +131,7 @@ fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> 
 /// Confirms or ends up to [`STEP_MAX`] leases. After a complete handover, those that no frontend knew have ended.
 pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
     for _ in 0..STEP_MAX {
-        let Some(&Lease { prefix, confirmation, .. }) = lease_to_settle(writer.cluster, writer.leases) else {
+        let Some((prefix, confirmation)) = lease_to_settle(writer.cluster, writer.leases) else {
             return;
         };
         if is_proved(writer.cluster, confirmation) {

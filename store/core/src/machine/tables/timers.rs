@@ -1,8 +1,7 @@
 //! Timers in cluster time. Each apply fires a bounded number of them.
 //!
 //! A timer is only a hint. When it fires, the deadline is recomputed from the record, and the timer is acted on,
-//! rescheduled or dropped. Extending a lease therefore needs no timer update, and timers rebuilt from rows produce
-//! the same actions in the same order.
+//! rescheduled or dropped. Timers rebuilt from rows therefore produce the same actions in the same order.
 //!
 //! Repeated lease and release cycles leave stale timers, which are pruned as leases are stored.
 
@@ -17,7 +16,7 @@ use std::ops::Bound;
 pub(crate) enum Timer {
     /// A session reaches its deadline, has ranges to reopen, or can be deleted.
     Session(Epoch),
-    /// A lease's expiry, or the end of a quarantine.
+    /// A lease's expiry, or the end of a quarantine. These are numerous, so the lease table keeps them.
     Lease(Prefix),
     /// The terminated sessions that block an ended lease may have fully expired.
     Free(Prefix),
@@ -25,7 +24,7 @@ pub(crate) enum Timer {
     Registration(Ipv6Addr),
 }
 
-/// All timers, ordered by deadline.
+/// All timers but those of leases, ordered by deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     all: BTreeSet<(ClusterTime, Timer)>,
@@ -41,25 +40,12 @@ impl Timers {
         }
     }
 
-    /// Adds timers in bulk, which is faster than one at a time.
-    pub(crate) fn schedule_all(&mut self, timers: impl Iterator<Item = (ClusterTime, Timer)>) {
-        let mut timers: Vec<_> = timers.filter(|(deadline, _)| *deadline != ClusterTime::NEVER).collect();
-        timers.sort_unstable();
-        self.all.append(&mut timers.into_iter().collect());
-    }
-
     pub(crate) fn cancel(&mut self, deadline: ClusterTime, timer: Timer) {
         self.all.remove(&(deadline, timer));
     }
 
-    pub(crate) fn first(&self) -> Option<ClusterTime> {
-        self.all.first().map(|(deadline, _)| *deadline)
-    }
-
-    /// Pops the earliest timer if it is due.
-    pub(crate) fn pop_due(&mut self, now: ClusterTime) -> Option<(ClusterTime, Timer)> {
-        self.first().filter(|deadline| *deadline <= now)?;
-        self.all.pop_first()
+    pub(crate) fn first(&self) -> Option<(ClusterTime, Timer)> {
+        self.all.first().copied()
     }
 
     /// Advances the pruning cursor, wrapping around at the end.

@@ -318,7 +318,7 @@ impl Fixture {
         self.report(epoch, self.update(UpdateKind::Promise, prefix, client))
     }
 
-    pub(super) fn lease(&self, prefix: Prefix) -> &Lease {
+    pub(super) fn lease(&self, prefix: Prefix) -> Arc<Lease> {
         self.machine.lease(prefix).unwrap()
     }
 

@@ -201,10 +201,10 @@ impl Model {
         // this.
         let within_autonomy = now.saturating_since(reader.extended_at) < Duration::from_secs(300);
         let record = self.machine.lease(prefix);
-        let is_taken = record.is_some_and(|l| {
+        let is_taken = record.as_ref().is_some_and(|l| {
             l.binding.duid != duid(client) && (l.state != LeaseState::Free || l.version.0 > reader.read)
         });
-        let extends = record.is_some_and(|l| {
+        let extends = record.as_ref().is_some_and(|l| {
             l.binding.duid == duid(client) && l.state == LeaseState::Active && l.version.0 <= reader.read
         });
         if !within_autonomy || is_taken || !(extends || reader.owned.contains(&range)) {

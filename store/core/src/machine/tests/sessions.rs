@@ -17,10 +17,10 @@ fn fo_803_fo_909_resent_batch_is_applied_once() {
     batch.updates.push(fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
     let again = batch.clone();
     fx.send(batch);
-    let before = fx.lease(address(0x10)).clone();
+    let before = fx.lease(address(0x10));
     let applied = fx.apply(vec![Command::Session(Arc::new(again))]);
     assert_eq!(applied.outcomes, [Outcome::BatchRepeated { applied: UpdateSeq(2) }]);
-    assert_eq!(*fx.lease(address(0x10)), before);
+    assert_eq!(fx.lease(address(0x10)), before);
 }
 
 #[test]
@@ -95,11 +95,11 @@ fn r4_updates_from_fully_expired_session_are_fenced() {
         fx.acknowledge(b);
     }
     assert!(fx.machine.session(a).is_some_and(|s| s.ended && s.current));
-    let before = fx.lease(address(0x10)).clone();
+    let before = fx.lease(address(0x10));
     for slot in [0x10, 0x11] {
         assert_eq!(fx.promise(a, address(slot), 1).unwrap_err(), UpdateRefusal::Fenced);
     }
-    assert_eq!(*fx.lease(address(0x10)), before);
+    assert_eq!(fx.lease(address(0x10)), before);
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(crate) fn lease_deadline(
     leases: &LeaseTable,
     prefix: Prefix,
 ) -> ClusterTime {
-    leases.get(&prefix).map_or(ClusterTime::NEVER, |lease| end_time(cluster, pools, leases, lease))
+    leases.get(&prefix).map_or(ClusterTime::NEVER, |lease| end_time(cluster, pools, leases, &lease))
 }
 
 /// The sessions that could have extended a relationship's leases. Excludes sessions with no applied batch, which
@@ -135,7 +135,7 @@ pub(crate) fn free_deadline(
     leases
         .get(&prefix)
         .filter(|l| l.state.awaits_freeing())
-        .and_then(|l| blocked_until(cluster, sessions, pools, l))
+        .and_then(|l| blocked_until(cluster, sessions, pools, &l))
         .unwrap_or(ClusterTime::NEVER)
 }
 

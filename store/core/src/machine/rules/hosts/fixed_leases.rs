@@ -38,7 +38,7 @@ pub(crate) fn apply_fixed(
         };
         let Some(new) = new else { continue };
         let notify = !is_plain_renewal(&old.shared, &new.shared);
-        if let Some(lease) = new.shared.lease.as_deref().filter(|_| update.kind != UpdateKind::Adopt) {
+        if let Some(lease) = new.shared.lease.as_ref().filter(|_| update.kind != UpdateKind::Adopt) {
             record_lease_change(
                 writer.sessions,
                 writer.pools,
@@ -202,8 +202,9 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
         record.allow(Access::Only(lease.binding.duid.clone()), writer.cluster.applied);
     }
     record.assigned_since = record.assigned_since.or(Some(writer.cluster.applied));
+    let lease = Arc::new(lease);
     record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, old, &lease);
-    record.shared_mut().lease = Some(Arc::new(lease));
+    record.shared_mut().lease = Some(lease);
     writer.reservations.put(record, out);
 }
 
@@ -212,7 +213,14 @@ pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, ou
     let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return };
     let Some(old) = record.shared_mut().lease.take() else { return };
     let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
-    record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, Some(old), &ended);
+    record_lease_change(
+        writer.sessions,
+        writer.pools,
+        writer.leases,
+        writer.activity,
+        Some(old),
+        &Arc::new(ended),
+    );
     writer.reservations.put(record, out);
 }
 
@@ -239,7 +247,7 @@ pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out:
             writer.leases,
             writer.activity,
             Some(Arc::clone(lease)),
-            &ended,
+            &Arc::new(ended),
         );
         let lease = Arc::make_mut(lease);
         (lease.state, lease.state_since) = (LeaseState::Released, writer.cluster.time);

@@ -132,7 +132,7 @@ impl HostMerge<'_> {
         let (cluster, known) = (self.writer.cluster, self.writer.reservations.get(&old.prefix));
         let mut record =
             known.cloned().unwrap_or_else(|| ReservationRecord::new(old.prefix, LinkId(0), cluster.applied));
-        let is_taken = self.writer.leases.overlapping(old.prefix).any(|lease| is_certain(cluster, lease))
+        let is_taken = self.writer.leases.overlapping(old.prefix).any(|lease| is_certain(cluster, &lease))
             || self.writer.reservations.overlapping(old.prefix).any(is_served);
         let (is_usable, waits) = match old.access {
             _ if old.host.is_none() || old.host != record.shared.host => (false, true),

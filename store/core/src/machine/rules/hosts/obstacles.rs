@@ -11,14 +11,15 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LogIndex, Prefix, UpdateSeq};
+use std::sync::Arc;
 
 /// Why a reservation cannot start or end yet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle<'m> {
     /// Sessions of a lost cluster may have promised the address (R11).
     Restore,
     /// A client has the address, or had it and the lease is not free yet.
-    Lease(&'m Lease),
+    Lease(Arc<Lease>),
     /// A session that could assign the address to another client has not acknowledged the change.
     Session {
         frontend: &'m FrontendId,
@@ -67,8 +68,8 @@ impl<'a> Obstacles<'a> {
         let contested = record
             .contender
             .as_ref()
-            .and(record.shared.lease.as_deref())
-            .map(|lease| (Obstacle::Lease(lease), fixed_lease_expiry(self.cluster, lease)))
+            .and(record.shared.lease.as_ref())
+            .map(|lease| (Obstacle::Lease(Arc::clone(lease)), fixed_lease_expiry(self.cluster, lease)))
             .filter(|(_, until)| self.cluster.time < *until);
         self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten()).chain(contested)
     }
@@ -77,23 +78,15 @@ impl<'a> Obstacles<'a> {
     /// the old lease, the one in use would be released (R9).
     fn replaced_leases(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
         self.pool_lease_obstacles(prefix).filter(|(obstacle, _)| {
-            let Obstacle::Lease(Lease { binding, state: LeaseState::Active, .. }) = obstacle else {
-                return false;
-            };
-            let client_leases = self.leases.of_client(binding.link, &binding.duid);
-            client_leases
-                .filter(|lease| lease.binding == *binding && lease.state == LeaseState::Active)
-                .count()
-                > 1
+            let Obstacle::Lease(lease) = obstacle else { return false };
+            lease.state == LeaseState::Active && self.leases.active_of_binding(&lease.binding).count() > 1
         })
     }
 
     pub(crate) fn pool_lease_obstacles(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
         self.leases.overlapping(prefix).filter(|lease| lease.state != LeaseState::Free).map(|lease| {
-            (
-                Obstacle::Lease(lease),
-                free_at_latest(self.cluster, self.sessions, self.pools, self.leases, lease),
-            )
+            let until = free_at_latest(self.cluster, self.sessions, self.pools, self.leases, &lease);
+            (Obstacle::Lease(lease), until)
         })
     }
 
@@ -140,8 +133,8 @@ impl<'a> Obstacles<'a> {
             record.wait.as_ref().and_then(|wait| wait.former).filter(|_| !is_off(Mechanism::ReservationEnds));
         let promises = former.into_iter().flat_map(move |former| {
             let lease = record.shared.lease.iter().filter(|lease| lease.created < record.shared.since);
-            let reported =
-                lease.map(|lease| (Obstacle::Lease(lease), fixed_lease_expiry(self.cluster, lease)));
+            let reported = lease
+                .map(|lease| (Obstacle::Lease(Arc::clone(lease)), fixed_lease_expiry(self.cluster, lease)));
             let sessions =
                 self.sessions.values().filter(move |session| self.may_have_assigned(session, record, former));
             let unreported = sessions.map(move |s| {

@@ -26,14 +26,12 @@ pub(crate) struct HostWriter<'a> {
 impl HostWriter<'_> {
     /// Reserves a host's addresses and prefixes, which must not belong to another host.
     pub(super) fn reserve_for(&mut self, host: &Host, out: &mut Applied) {
-        let Some(network) = self.cluster.network.clone() else { return };
+        let Some(network) = &self.cluster.network else { return };
         let Some(link) = network.link_named(host.key.link()).map(|link| link.id) else { return };
         for &prefix in &host.fixed {
-            let mut record = self
-                .reservations
-                .get(&prefix)
-                .cloned()
-                .unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
+            let old = self.reservations.get(&prefix);
+            let mut record =
+                old.cloned().unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
             let shared = record.shared_mut();
             shared.host = Some(host.key.clone());
@@ -41,7 +39,7 @@ impl HostWriter<'_> {
                 .bounds
                 .at_least(network.fixed_terms(host, link, prefix, LifetimeHint::default()).bounds);
             let record = self.try_advance(&record).unwrap_or(record);
-            if self.reservations.get(&prefix) != Some(&record) {
+            if old != Some(&record) {
                 self.reservations.put(record, out);
             }
         }
@@ -118,7 +116,7 @@ impl HostWriter<'_> {
             }
             let client = self.current_client(&record.shared).or_else(|| self.sole_blocking_client(record))?;
             let mut record = record.clone();
-            record.allow(Access::Only(client.clone()), self.cluster.applied);
+            record.allow(Access::Only(client), self.cluster.applied);
             return Some(record);
         }
         let mut record = ReservationRecord { wait: None, ..record.clone() };
@@ -137,21 +135,21 @@ impl HostWriter<'_> {
 
     /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
     /// longer or shorter.
-    fn sole_blocking_client<'m>(&'m self, record: &'m ReservationRecord) -> Option<&'m Duid> {
+    fn sole_blocking_client(&self, record: &ReservationRecord) -> Option<Duid> {
         let mut clients = self.obstacles().of(record).map(|(obstacle, _)| match obstacle {
-            Obstacle::Lease(lease) if is_certainly_held(lease) => Some(&lease.binding.duid),
+            Obstacle::Lease(lease) if is_certainly_held(&lease) => Some(lease.binding.duid.clone()),
             Obstacle::Reservation(other) => self.current_client(&self.reservations.get(&other)?.shared),
             _ => None,
         });
         let first = clients.next()??;
-        clients.all(|client| client == Some(first)).then_some(first)
+        clients.all(|client| client.as_ref() == Some(&first)).then_some(first)
     }
 
     /// The only client that may hold a promise for a reserved address.
-    fn current_client<'m>(&'m self, reservation: &'m Reservation) -> Option<&'m Duid> {
+    fn current_client(&self, reservation: &Reservation) -> Option<Duid> {
         let pool_lease = |prefix: Prefix| self.leases.get(&prefix).filter(|lease| is_certainly_held(lease));
-        let lease = reservation.lease.as_ref().or_else(|| pool_lease(reservation.prefix));
-        lease.filter(|_| reservation.confirmation.is_confirmed()).map(|lease| &lease.binding.duid)
+        let lease = reservation.lease.clone().or_else(|| pool_lease(reservation.prefix));
+        lease.filter(|_| reservation.confirmation.is_confirmed()).map(|lease| lease.binding.duid.clone())
     }
 
     fn obstacles(&self) -> Obstacles<'_> {

@@ -8,7 +8,7 @@
 use super::writer::LeaseWriter;
 use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::tables::{Conflict, ConflictKind};
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::lease::{Lease, LeaseUpdate};
 use leasehold_proto::types::{BindingKey, Epoch, Prefix};
 
 const CONFLICTS_MAX: usize = 1000;
@@ -45,11 +45,9 @@ pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, l
     };
     let earlier = writer
         .leases
-        .of_binding(&lease.binding)
+        .active_of_binding(&lease.binding)
         .filter(|l| l.confirmation.is_confirmed())
-        .find(|l| {
-            l.prefix != lease.prefix && l.state == LeaseState::Active && l.epoch != epoch && is_offered(l)
-        })
+        .find(|l| l.prefix != lease.prefix && l.epoch != epoch && is_offered(l))
         .map(|l| l.prefix);
     if let Some(earlier) = earlier {
         record_conflict(

@@ -66,7 +66,7 @@ pub(crate) fn record_all(
                     && known.state == LeaseState::Active
                     && is_certain(cluster, known)
             });
-            if let Some(rival) = rival.filter(|_| part.confirmation.is_confirmed()).cloned() {
+            if let Some(rival) = rival.filter(|_| part.confirmation.is_confirmed()) {
                 record_two_clients(writer, sender, &update, &rival);
             }
             let home = LeasePool { pool: pool.id, relationship: pool.relationship };
@@ -95,7 +95,7 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
     if writer.reservations.blocks(prefix) {
         return !lease.confirmation.is_confirmed() && writer.reservations.contains_key(&prefix);
     }
-    if let Some(known) = writer.leases.get(&prefix) {
+    if let Some(known) = &writer.leases.get(&prefix) {
         // An operator's quarantine since the restore is newer than any handover.
         let is_quarantined = known.state == LeaseState::Abandoned
             && known.state_since > cluster.old_frontends.succession.restored_at
@@ -122,7 +122,7 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
                 || other.state != LeaseState::Free && !lease.confirmation.is_confirmed()
                 || writer.pools.get(&other.pool).is_some_and(|pool| pool.offers(other.prefix))
         };
-        if writer.leases.overlapping(prefix).any(|other| is_in_the_way(other)) {
+        if writer.leases.overlapping(prefix).any(|other| is_in_the_way(&other)) {
             return false;
         }
         free_overlapping(writer, prefix, out);
@@ -175,7 +175,7 @@ pub(crate) fn end_if_freed(
     let is_freed = |lease: &Lease| is_only_in_rows(lease) && UNRELATED < rows_index && rows_index < index;
     let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else { return false };
     // As this cluster's own lease, it waits only for this cluster's sessions (R2).
-    let lease = Lease { confirmation: Confirmation::Confirmed, created: LogIndex(1), ..Lease::clone(lease) };
+    let lease = Lease { confirmation: Confirmation::Confirmed, created: LogIndex(1), ..Lease::clone(&lease) };
     writer.end_as(LeaseState::Reset, lease, out);
     true
 }
@@ -195,7 +195,7 @@ pub(crate) fn end_freed_in(writer: &mut LeaseWriter<'_>, owned: &[Span], index: 
 
 /// Frees the outdated records that overlap a prefix which has been put to another use since.
 pub(crate) fn free_overlapping(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
-    for old in writer.leases.overlapping(prefix).cloned().collect::<Vec<_>>() {
+    for old in writer.leases.overlapping(prefix).collect::<Vec<_>>() {
         let freed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(&old) };
         writer.end_as(LeaseState::Free, freed, out);
     }
@@ -209,7 +209,7 @@ pub(crate) fn apply_handover_lease(
     out: &mut Applied,
 ) -> bool {
     let is_active = update.kind == UpdateKind::Promise;
-    if let Some(record) = writer.leases.get(&update.prefix).filter(|l| l.state != LeaseState::Free) {
+    if let Some(record) = &writer.leases.get(&update.prefix).filter(|l| l.state != LeaseState::Free) {
         // The export or an earlier handover may be stale. An active lease wins over an ended one; between two
         // active leases, the later client contact wins.
         let is_later = if record.binding == update.binding {

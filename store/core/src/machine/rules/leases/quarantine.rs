@@ -12,7 +12,7 @@ pub(crate) fn apply_request(
     request: &QuarantineRequest,
     out: &mut Applied,
 ) -> Outcome {
-    let lease = writer.leases.get(&request.prefix).filter(|lease| lease.binding == request.binding).cloned();
+    let lease = writer.leases.get(&request.prefix).filter(|lease| lease.binding == request.binding);
     let Some(lease) = lease.filter(|lease| writer.pools.contains_key(&lease.pool)) else {
         return Outcome::Quarantined(false);
     };

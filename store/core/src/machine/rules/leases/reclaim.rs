@@ -51,7 +51,7 @@ impl Reclaimer<'_> {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);
             for _ in 0..STEP_MAX {
                 let Some(prefix) = self.leases.queues.next(relationship, watermark) else { break };
-                match self.leases.get(&prefix).cloned() {
+                match self.leases.get(&prefix) {
                     Some(lease)
                         if !may_free(self.cluster, self.sessions, self.pools, &lease, relationship) =>
                     {
@@ -75,7 +75,7 @@ impl Reclaimer<'_> {
 
     /// Rechecks a lease, because terminated sessions may have fully expired. Returns whether it was freed.
     pub(crate) fn free_due(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
-        let Some(lease) = self.leases.get(&prefix).cloned() else { return false };
+        let Some(lease) = self.leases.get(&prefix) else { return false };
         if !lease.state.awaits_freeing() {
             return false;
         }
@@ -94,7 +94,7 @@ impl Reclaimer<'_> {
     /// Frees a lease and resets `acked_until` for the next assignment (R2).
     fn free(&mut self, prefix: Prefix, relationship: RelationshipId, out: &mut Applied) {
         let Some(lease) = self.leases.get(&prefix) else { return };
-        let mut freed = lease.as_ref().clone();
+        let mut freed = Arc::unwrap_or_clone(lease);
         freed.state = LeaseState::Free;
         freed.confirmation = Confirmation::Confirmed;
         freed.state_since = self.cluster.time;
@@ -126,7 +126,7 @@ impl Reclaimer<'_> {
             if self.cluster.format < FORMAT_FREE_BOUNDED || kept.is_none_or(|kept| free <= u64::from(kept)) {
                 return;
             }
-            let Some(oldest) = self.leases.oldest_free(id).cloned() else { return };
+            let Some(oldest) = self.leases.oldest_free(id) else { return };
             let (range, relationship) = (pool.range_of(oldest.prefix), pool.relationship);
             self.leases.drop_free(oldest.prefix, self.pools, self.ranges);
             out.emit(Audience::Relationship(relationship), StoreEvent::Forgotten(oldest));

@@ -52,7 +52,7 @@ fn apply_update(
         return Err(UpdateRefusal::UnknownPool);
     }
     let home = LeasePool { pool: pool.pool.id, relationship: pool.pool.relationship };
-    let record = writer.leases.get(&update.prefix).cloned();
+    let record = writer.leases.get_for_update(update.prefix);
     fence(writer, epoch, update, pool, record.as_deref())?;
     let bounded = (writer.cluster.format >= FORMAT_TIMES_BOUNDED)
         .then(|| clamp_times(writer.cluster, writer.sessions, epoch, update, pool, record.as_deref()))

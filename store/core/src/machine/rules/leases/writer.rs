@@ -3,14 +3,13 @@
 use crate::machine::format::FORMAT_FREE_BOUNDED;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_lease_change;
-use crate::machine::rules::deadlines::leases::{end_time, free_deadline, lease_deadline};
+use crate::machine::rules::deadlines::leases::{end_time, free_deadline};
 use crate::machine::rules::registrations::Registrar;
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
     Timer, Timers,
 };
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
-use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LinkId, PoolId, Prefix};
@@ -48,13 +47,8 @@ impl LeaseWriter<'_> {
             u64::MAX
         };
         let lease = Arc::new(lease);
-        let old = self.leases.put(&lease, self.pools, self.ranges, free_max);
-        if !has_earlier_timer(self.cluster, old.as_deref(), &lease) {
-            self.timers.schedule(
-                end_time(self.cluster, self.pools, self.leases, &lease),
-                Timer::Lease(lease.prefix),
-            );
-        }
+        let deadline = end_time(self.cluster, self.pools, self.leases, &lease);
+        let old = self.leases.put(&lease, deadline, self.pools, self.ranges, free_max);
         record_lease_change(self.sessions, self.pools, self.leases, self.activity, old, &lease);
         self.prune_timers();
     }
@@ -70,7 +64,7 @@ impl LeaseWriter<'_> {
         if !self.pools.contains_key(&lease.pool) {
             return false;
         }
-        let ended = lease.as_ref().clone();
+        let ended = Arc::unwrap_or_clone(lease);
         self.activity.counters.expired += u64::from(next == LeaseState::Expired);
         self.end_as(next, ended, out);
         true
@@ -80,11 +74,11 @@ impl LeaseWriter<'_> {
     /// there was one to free.
     pub(crate) fn force_free(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let has_ended = [LeaseState::Free, LeaseState::PendingFree];
-        let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state)).cloned();
+        let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state));
         let Some(lease) = lease.filter(|lease| self.pools.contains_key(&lease.pool)) else {
             return false;
         };
-        self.end_as(LeaseState::PendingFree, lease.as_ref().clone(), out);
+        self.end_as(LeaseState::PendingFree, Arc::unwrap_or_clone(lease), out);
         true
     }
 
@@ -104,7 +98,7 @@ impl LeaseWriter<'_> {
         self.put(lease);
     }
 
-    /// Checks a few timers if they far outnumber the records. A stale lease timer moves to the actual deadline, where
+    /// Checks a few timers if they far outnumber the records. A stale timer moves to the actual deadline, where
     /// it merges with duplicates, or is dropped if there is none.
     fn prune_timers(&mut self) {
         let records = self.leases.len() + self.registrations.len() + self.sessions.len();
@@ -113,13 +107,8 @@ impl LeaseWriter<'_> {
                 return;
             }
             let Some((deadline, timer)) = self.timers.next_to_prune() else { return };
-            let actual = match timer {
-                Timer::Lease(prefix) => lease_deadline(self.cluster, self.pools, self.leases, prefix),
-                Timer::Free(prefix) => {
-                    free_deadline(self.cluster, self.sessions, self.pools, self.leases, prefix)
-                }
-                Timer::Session(_) | Timer::Registration(_) => continue,
-            };
+            let Timer::Free(prefix) = timer else { continue };
+            let actual = free_deadline(self.cluster, self.sessions, self.pools, self.leases, prefix);
             if actual > deadline {
                 self.timers.cancel(deadline, timer);
                 self.timers.schedule(actual, timer);
@@ -129,7 +118,7 @@ impl LeaseWriter<'_> {
 
     pub(super) fn emit_lease(&self, update: &LeaseUpdate, audience: Audience, out: &mut Applied) {
         if let Some(lease) = self.leases.get_recent(update.prefix) {
-            out.emit(audience, StoreEvent::Lease(Arc::clone(lease)));
+            out.emit(audience, StoreEvent::Lease(lease));
         }
     }
 
@@ -147,30 +136,15 @@ fn free_max(cluster: &Cluster, link: LinkId) -> u64 {
     if max == u32::MAX || cluster.format < FORMAT_FREE_BOUNDED { u64::MAX } else { u64::from(max) }
 }
 
-/// Whether the lease already has a timer at or before its new expiry. That timer is rescheduled when it fires, so
-/// renewals need no timer update.
-fn has_earlier_timer(cluster: &Cluster, old: Option<&Lease>, lease: &Lease) -> bool {
-    let expiry = |l: &Lease| expires_at(l.valid_until, l.valid, &cluster.timing());
-    old.is_some_and(|old| {
-        old.state == LeaseState::Active
-            && lease.state == LeaseState::Active
-            && old.valid_until != ClusterTime::NEVER
-            && expiry(old) <= expiry(lease)
-    })
-}
-
 /// Rebuilds the queues of ended leases and the timers of all others.
-pub(crate) fn schedule_leases(
-    cluster: &Cluster,
-    pools: &PoolTable,
-    leases: &mut LeaseTable,
-    timers: &mut Timers,
-) {
+pub(crate) fn schedule_leases(cluster: &Cluster, pools: &PoolTable, leases: &mut LeaseTable) {
     leases.rebuild_queues(pools);
-    let pool_leases = leases.values().filter(|lease| pools.contains_key(&lease.pool));
-    timers.schedule_all(
-        pool_leases.map(|lease| (end_time(cluster, pools, leases, lease), Timer::Lease(lease.prefix))),
-    );
+    let deadlines = leases.range(..).map(|record| match pools.get(&record.pool) {
+        Some(_) => end_time(cluster, pools, leases, &record.without_extra()),
+        None => ClusterTime::NEVER,
+    });
+    let deadlines = deadlines.collect();
+    leases.schedule_all(deadlines);
 }
 
 /// Sets the record's session and version. Also keeps the version of the last change by another session, so that a

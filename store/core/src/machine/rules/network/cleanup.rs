@@ -114,9 +114,9 @@ fn sweep(
     let mut next = None;
     let mut free = Vec::new();
     let mut inherited = Vec::new();
-    for (prefix, lease) in reclaimer.leases.range(start..=end) {
+    for lease in reclaimer.leases.range(start..=end) {
         if scanned == *budget {
-            next = Some(prefix.bits());
+            next = Some(lease.prefix.bits());
             break;
         }
         scanned += 1;
@@ -124,9 +124,9 @@ fn sweep(
             continue;
         }
         if lease.state == LeaseState::Free {
-            free.push(*prefix);
-        } else if let Some(successor) = successor_of(reclaimer.pools, active, lease) {
-            inherited.push((*prefix, successor));
+            free.push(lease.prefix);
+        } else if let Some(successor) = successor_of(reclaimer.pools, active, &lease.without_extra()) {
+            inherited.push((lease.prefix, successor));
         }
     }
     *budget -= scanned;

@@ -88,8 +88,10 @@ fn newly_reserved(
         for prefix in fixed.filter(|prefix| reservations.shared(*prefix).is_none()) {
             let around = leases.covering(prefix.bits());
             let from = around.map_or(prefix, |lease| lease.prefix);
-            for (_, lease) in leases.range(from..).take_while(|(at, _)| at.bits() <= prefix.last_bits()) {
-                if lease.state == LeaseState::Active && lease.binding.duid.as_bytes() != host.duid {
+            for lease in leases.range(from..).take_while(|lease| lease.prefix.bits() <= prefix.last_bits()) {
+                if lease.state == LeaseState::Active
+                    && lease.without_extra().binding.duid.as_bytes() != host.duid
+                {
                     *counts.entry(lease.pool).or_default() += 1;
                 }
             }
@@ -185,7 +187,7 @@ fn active_between(pools: &PoolTable, leases: &LeaseTable, pool: PoolId, first: u
     let length = u32::from(geometry.length_bits());
     let from = Prefix::containing(first, length).unwrap_or(Prefix::address(first));
     let between = leases.range(from..=Prefix::address(last));
-    let active = between.filter(|(_, lease)| lease.pool == pool && lease.state == LeaseState::Active);
+    let active = between.filter(|lease| lease.pool == pool && lease.state == LeaseState::Active);
     u64::try_from(active.count()).unwrap_or(u64::MAX)
 }
 

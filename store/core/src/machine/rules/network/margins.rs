@@ -8,6 +8,7 @@ use crate::machine::rules::deadlines::fixed::max_fixed_expiry_from_now;
 use crate::machine::tables::{
     Cluster, LeaseTable, Margins, PendingDecrease, PoolTable, ReservationTable, SessionTable,
 };
+use leasehold_proto::lease::Lease;
 use leasehold_proto::lifetimes::{expires_at, full_expiry};
 use leasehold_proto::time::ClusterTime;
 
@@ -68,9 +69,8 @@ fn reported_promises_expiry(
     reservations: &ReservationTable,
 ) -> ClusterTime {
     let fixed = reservations.above(None).filter_map(|reservation| reservation.lease.as_ref());
-    let ends = leases
-        .values()
-        .chain(fixed)
-        .map(|lease| expires_at(lease.valid_until, lease.valid, &cluster.timing()));
+    let expiry = |lease: &Lease| expires_at(lease.valid_until, lease.valid, &cluster.timing());
+    let ends =
+        leases.range(..).map(|lease| expiry(&lease.without_extra())).chain(fixed.map(|lease| expiry(lease)));
     ends.filter(|end| *end < ClusterTime::NEVER).max().unwrap_or(cluster.time)
 }

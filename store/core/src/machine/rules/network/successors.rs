@@ -135,7 +135,7 @@ pub(super) fn migrate_lease(
     let relationship_of = |id: &PoolId| writer.pools.get(id).map(|state| state.pool.relationship);
     let Some(lease) = writer.leases.get(&prefix) else { return };
     let (before, now) = (relationship_of(&lease.pool), relationship_of(&successor));
-    let lease = lease_in_pool(writer.pools, successor, lease);
+    let lease = lease_in_pool(writer.pools, successor, &lease);
     let shared = Arc::new(lease.clone());
     for relationship in now.into_iter().chain(before.filter(|_| before != now)) {
         out.emit(Audience::Relationship(relationship), StoreEvent::Lease(Arc::clone(&shared)));

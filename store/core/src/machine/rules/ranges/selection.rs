@@ -150,7 +150,7 @@ impl RangeAllocator<'_> {
         // Records do not overlap, so only the last one starting before the end needs checking.
         bounds.is_none_or(|(first, last)| {
             let before_end = self.leases.range(..=Prefix::address(last)).next_back();
-            before_end.is_some_and(|(prefix, _)| prefix.last_bits() >= first)
+            before_end.is_some_and(|lease| lease.prefix.last_bits() >= first)
                 || self.reservations.intersecting(first, last).next().is_some()
         })
     }
@@ -203,9 +203,9 @@ fn is_held_by<'m>(
     }
     // Records do not overlap, so only the last one starting before `first` can extend into the span.
     let before = leases.range(..Prefix::address(first)).next_back();
-    let before = before.filter(|(p, _)| p.last_bits() >= first);
+    let before = before.filter(|lease| lease.prefix.last_bits() >= first);
     let within = leases.range(Prefix::address(first)..=Prefix::address(last));
-    for (_, lease) in before.into_iter().chain(within) {
+    for lease in before.into_iter().chain(within) {
         if lease.pool != pool || *budget == 0 {
             return true;
         }

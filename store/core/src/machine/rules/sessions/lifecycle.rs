@@ -106,8 +106,7 @@ impl SessionWriter<'_> {
                 let held = self
                     .leases
                     .get(&prefix)
-                    .filter(|l| blocked_until(self.cluster, self.sessions, self.pools, l).is_some())
-                    .cloned();
+                    .filter(|l| blocked_until(self.cluster, self.sessions, self.pools, l).is_some());
                 if let Some(lease) = held {
                     defer_lease(
                         self.cluster,

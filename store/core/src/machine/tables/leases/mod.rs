@@ -1,36 +1,44 @@
-//! The lease table: records, the binding index, counts, and the queues of ended leases.
+//! The lease table: records, counts, and the queues of ended leases.
 //!
-//! All mutations go through the table, which keeps rows, counts, index and queues consistent.
+//! All mutations go through the table, which keeps rows, counts, indexes and queues consistent. The records are
+//! `packed` in a `slab`, and rules work on unpacked copies. `map` joins them with their three indexes: `addresses`,
+//! `bindings` and `deadlines`.
 
+mod addresses;
 mod bindings;
 pub(crate) mod conflict;
+mod deadlines;
+mod map;
+mod packed;
 mod queues;
+pub(crate) mod slab;
+#[cfg(test)]
+mod tests;
 
 use super::pools::{PoolState, PoolTable};
 use super::ranges::RangeTable;
 use super::records::Records;
-use bindings::BindingIndex;
 use conflict::Conflict;
-use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
+use leasehold_proto::types::{Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
+use map::LeaseMap;
+use packed::PackedLease;
 use queues::FreeingQueues;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// Self-assigned addresses (RFC 9686), by address.
 pub(crate) type RegistrationTable = Records<u128, Arc<Registration>>;
 
-/// All lease records. Dereferences to a map by address or prefix.
+/// All lease records. Dereferences to their map, through which other modules can read records and set timers.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTable {
-    records: BTreeMap<Prefix, Arc<Lease>>,
+    records: LeaseMap,
     /// The highest `acked_until` of any lease so far. Bounds how long a terminated session can matter.
     acked_until_max: ClusterTime,
-    by_binding: BindingIndex,
     counts: LeaseCounts,
     /// The changes since [`LeaseTable::take_changed`], in their order.
     changed: Vec<LeaseChange>,
@@ -82,10 +90,16 @@ impl PoolLeases {
 }
 
 impl Deref for LeaseTable {
-    type Target = BTreeMap<Prefix, Arc<Lease>>;
+    type Target = LeaseMap;
 
-    fn deref(&self) -> &BTreeMap<Prefix, Arc<Lease>> {
+    fn deref(&self) -> &LeaseMap {
         &self.records
+    }
+}
+
+impl DerefMut for LeaseTable {
+    fn deref_mut(&mut self) -> &mut LeaseMap {
+        &mut self.records
     }
 }
 
@@ -94,22 +108,25 @@ fn relationship_of(lease: &Lease, pools: &PoolTable) -> Option<RelationshipId> {
 }
 
 impl LeaseTable {
-    /// Inserts or replaces a record, and returns the previous one.
+    /// Inserts or replaces a record and its timer, and returns the previous one.
     ///
     /// A freed record is removed immediately if its link already has `free_max` free records, or if its address is no
     /// longer offered, in which case it would only block other pools.
     pub(crate) fn put(
         &mut self,
         lease: &Arc<Lease>,
+        deadline: ClusterTime,
         pools: &PoolTable,
         ranges: &mut RangeTable,
         free_max: u64,
     ) -> Option<Arc<Lease>> {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
-        let entry = self.records.entry(prefix);
-        let old = if let Entry::Occupied(old) = &entry { Some(Arc::clone(old.get())) } else { None };
-        if let Some(old) = &old {
+        let old = self.records.get_for_update(prefix);
+        let counted_as = |lease: &Lease| (lease.state, lease.pool, lease.confirmation);
+        let is_renewal =
+            lease.state == LeaseState::Active && old.as_deref().map(counted_as) == Some(counted_as(lease));
+        if !is_renewal && let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
                 && let Some(relationship) = relationship_of(old, pools)
@@ -129,43 +146,32 @@ impl LeaseTable {
         {
             self.queues.insert(relationship, (lease.version, prefix));
         }
-        self.counts.count(lease, pools, true);
-        if old.as_ref().is_none_or(|old| old.binding != lease.binding) {
-            if let Some(old) = &old {
-                self.by_binding.remove(&old.binding, prefix);
-            }
-            self.by_binding.insert(&lease.binding, prefix);
+        if !is_renewal {
+            self.counts.count(lease, pools, true);
         }
-        entry.insert_entry(Arc::clone(lease));
+        self.records.put(lease, deadline);
         self.changed.push(LeaseChange { prefix, old: old.clone(), new: Some(Arc::clone(lease)) });
         old
     }
 
     /// Looks up a record, with a fast path for the most recently changed one.
-    pub(crate) fn get_recent(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+    pub(crate) fn get_recent(&self, prefix: Prefix) -> Option<Arc<Lease>> {
         match self.changed.last() {
-            Some(last) if last.prefix == prefix => last.new.as_ref(),
+            Some(last) if last.prefix == prefix => last.new.clone(),
             _ => self.records.get(&prefix),
         }
     }
 
-    /// Records do not overlap each other, so those that overlap a prefix are the last ones before its end.
-    pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Lease>> {
-        let before_end = self.records.range(..=Prefix::address(prefix.last_bits())).rev();
-        before_end.take_while(move |(other, _)| other.overlaps(prefix)).map(|(_, lease)| lease)
-    }
-
     /// Removes a free record.
     pub(crate) fn drop_free(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
-        if let Some(lease) = self.records.get(&prefix) {
-            self.counts.count(lease, pools, false);
+        if let Some(lease) = self.records.get_for_update(prefix) {
+            self.counts.count(&lease, pools, false);
             self.remove(prefix, pools, ranges);
         }
     }
 
     fn remove(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
-        let Some(lease) = self.records.remove(&prefix) else { return };
-        self.by_binding.remove(&lease.binding, prefix);
+        let Some(lease) = self.records.remove(prefix) else { return };
         // R7 adopts only addresses that never had a record, so mark the range.
         if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
             ranges.mark_unclean(range);
@@ -180,7 +186,7 @@ impl LeaseTable {
         let past = next.filter(|slot| state.retired.is_none() && *slot <= geometry.last_slot());
         let counted = past.map_or(0, |slot| {
             let span = geometry.prefix_at(slot)..=Prefix::address(geometry.last_bits());
-            self.records.range(span).filter(|(_, l)| l.pool == id).count()
+            self.records.range(span).filter(|l| l.pool == id).count()
         });
         self.counts.by_pool.entry(id).or_default().past_end = u64::try_from(counted).unwrap_or(u64::MAX);
     }
@@ -190,7 +196,7 @@ impl LeaseTable {
     }
 
     /// The lease of a pool that has been free for the longest time.
-    pub(crate) fn oldest_free(&self, pool: PoolId) -> Option<&Arc<Lease>> {
+    pub(crate) fn oldest_free(&self, pool: PoolId) -> Option<Arc<Lease>> {
         let mut from_pool = self.counts.free_by_age.range((pool, ClusterTime::ZERO, Prefix::address(0))..);
         from_pool.next().filter(|(of, ..)| *of == pool).and_then(|(.., prefix)| self.records.get(prefix))
     }
@@ -200,65 +206,31 @@ impl LeaseTable {
         self.counts.by_pool.remove(&pool);
     }
 
-    /// The leases of one binding.
-    pub(crate) fn of_binding(&self, binding: &BindingKey) -> impl Iterator<Item = &Arc<Lease>> {
-        let candidates =
-            self.by_binding.binding_candidates(binding).filter_map(|prefix| self.records.get(&prefix));
-        candidates.filter(move |lease| lease.binding == *binding)
-    }
-
-    /// Every lease of one client on one link, in the order of bindings and addresses.
-    pub(crate) fn of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = &Arc<Lease>> {
-        let candidates =
-            self.by_binding.client_candidates(link, duid).filter_map(|prefix| self.records.get(&prefix));
-        let mut own: Vec<_> =
-            candidates.filter(|lease| lease.binding.link == link && lease.binding.duid == *duid).collect();
-        own.sort_by_key(|lease| (lease.binding.kind, lease.binding.iaid, lease.prefix));
-        own.into_iter()
-    }
-
     pub(crate) fn acked_until_max(&self) -> ClusterTime {
         self.acked_until_max
     }
 
-    /// Loads a record from its row. Must be followed by [`LeaseTable::rebuild_indexes`] and
+    /// Loads a record from its row, without a timer. Must be followed by [`LeaseTable::recount`] and
     /// [`LeaseTable::rebuild_queues`].
-    pub(crate) fn load(&mut self, lease: Lease) {
-        self.records.insert(lease.prefix, Arc::new(lease));
-    }
-
-    /// Bulk-loads records, which avoids searches and produces full tree nodes.
-    pub(crate) fn load_all(&mut self, leases: Vec<(Prefix, Arc<Lease>)>) {
-        self.records.append(&mut leases.into_iter().collect());
+    pub(crate) fn load(&mut self, lease: &Lease) {
+        self.records.put(lease, ClusterTime::NEVER);
     }
 
     pub(crate) fn load_acked_until_max(&mut self, acked_until_max: ClusterTime) {
         self.acked_until_max = acked_until_max;
     }
 
-    /// Clears the old cluster's sessions and log indexes from a restored record.
+    /// Clears the old cluster's sessions and log indexes from a loaded record. The caller must rewrite its row.
     pub(crate) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
-        let Some(record) = self.records.get_mut(&prefix) else { return };
-        let lease = Arc::make_mut(record);
-        lease.epoch = Epoch::NONE;
-        lease.version = applied;
-        lease.others_version = LogIndex(0);
-        lease.created = LogIndex(0);
-        // Only its row changes: for its client the lease is the same.
-        let same = Some(Arc::clone(record));
-        self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
-    }
-
-    /// Sets the confirmation of every restored record. Must be followed by [`LeaseTable::rebuild_indexes`].
-    pub(crate) fn set_confirmations(&mut self, confirmation_of: impl Fn(&Lease) -> Confirmation) {
-        for (&prefix, record) in &mut self.records {
-            let confirmation = confirmation_of(record);
-            if record.confirmation != confirmation {
-                Arc::make_mut(record).confirmation = confirmation;
-                let same = Some(Arc::clone(record));
-                self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
-            }
-        }
+        let Some(old) = self.records.get_for_update(prefix) else { return };
+        let (others_version, created) = (LogIndex(0), LogIndex(0));
+        self.load(&Lease {
+            epoch: Epoch::NONE,
+            version: applied,
+            others_version,
+            created,
+            ..Lease::clone(&old)
+        });
     }
 
     /// The unconfirmed records, in any state.
@@ -270,32 +242,19 @@ impl LeaseTable {
         self.counts.unconfirmed_active
     }
 
-    /// Rebuilds the tree with full nodes. Inserting keys one at a time in order leaves them half empty.
-    pub(crate) fn compact(&mut self) {
-        self.records = std::mem::take(&mut self.records).into_iter().collect();
-    }
-
-    /// Rebuilds the binding index and the counts.
-    pub(crate) fn rebuild_indexes(&mut self, pools: &PoolTable) {
-        self.by_binding = BindingIndex::from_leases(self.bindings());
-        self.recount(pools);
-    }
-
-    fn bindings(&self) -> impl ExactSizeIterator<Item = (&BindingKey, Prefix)> {
-        self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix))
-    }
-
-    fn recount(&mut self, pools: &PoolTable) {
+    pub(crate) fn recount(&mut self, pools: &PoolTable) {
         self.counts = LeaseCounts::default();
-        for lease in self.records.values() {
-            self.counts.count(lease, pools, true);
+        for record in self.records.range(..) {
+            self.counts.count(&record.without_extra(), pools, true);
         }
     }
 
     pub(crate) fn rebuild_queues(&mut self, pools: &PoolTable) {
         self.queues = FreeingQueues::default();
-        for lease in self.records.values().filter(|l| l.state.awaits_freeing()) {
-            if let Some(relationship) = relationship_of(lease, pools) {
+        for lease in
+            self.records.range(..).filter(|l| l.state.awaits_freeing()).map(PackedLease::without_extra)
+        {
+            if let Some(relationship) = relationship_of(&lease, pools) {
                 self.queues.insert(relationship, (lease.version, lease.prefix));
             }
         }
@@ -322,7 +281,8 @@ impl LeaseTable {
     pub(crate) fn check(&self, pools: &PoolTable) -> Result<(), String> {
         let mut counts = LeaseCounts::default();
         let mut ended = 0;
-        for (prefix, lease) in self.records.iter() {
+        for record in self.records.range(..) {
+            let (prefix, lease) = (record.prefix, &record.without_extra());
             counts.count(lease, pools, true);
             if lease.acked_until > self.acked_until_max {
                 return Err(format!("{prefix} is acknowledged beyond the recorded maximum"));
@@ -330,13 +290,13 @@ impl LeaseTable {
             if lease.state.awaits_freeing() {
                 ended += 1;
                 let relationship = relationship_of(lease, pools);
-                if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, *prefix))) {
+                if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, prefix))) {
                     return Err(format!("{prefix} is {} and not queued for freeing", lease.state.name()));
                 }
             }
         }
-        if !self.by_binding.contains_exactly(self.bindings()) {
-            return Err("the index of bindings does not match the records".to_owned());
+        if !self.records.is_consistent() {
+            return Err("the index of addresses or bindings does not match the records".to_owned());
         }
         if self.counts.free_by_age != counts.free_by_age || self.counts.unconfirmed != counts.unconfirmed {
             return Err("the index of free or unconfirmed leases does not match the records".to_owned());
@@ -349,12 +309,6 @@ impl LeaseTable {
             Some(id) => Err(format!("pool {id} counts {:?}", counted(&self.counts, id))),
             None => Ok(()),
         }
-    }
-
-    pub(crate) fn covering(&self, address: u128) -> Option<&Arc<Lease>> {
-        let at = Prefix::address(address);
-        // Leases do not overlap, so the only candidate is the last one starting at or before the address.
-        self.range(..=at).next_back().filter(|(p, _)| p.contains(at)).map(|(_, l)| l)
     }
 
     /// Schedules a rescan of a relationship's ended leases.
