@@ -4,8 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 
 /// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `lease/direct`.
-const KEPT_ENCODED: [(&str, &str); 3] =
-    [("StoreEvent", "lease"), ("SessionBatch", "updates"), ("LoadChunk", "leases")];
+const KEPT_ENCODED: [(&str, &str); 6] = [
+    ("StoreEvent", "lease"),
+    ("SessionBatch", "updates"),
+    ("LoadChunk", "leases"),
+    ("LoadChunk", "hosts"),
+    ("StoreEvent", "host"),
+    ("ReservationRow", "reservation"),
+];
 /// Descriptor type number of `bytes`.
 const TYPE_BYTES: i32 = 12;
 
@@ -35,7 +41,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     prost_build::Config::new()
         // Without boxing, every lease event would be as large as a whole configuration.
         .boxed(".leasehold.v1.StoreEvent.body.network")
-        .boxed(".leasehold.v1.StoreEvent.body.host")
         .boxed(".leasehold.v1.StoreEvent.body.registration")
         .boxed(".leasehold.v1.StoreEvent.unexpanded")
         .boxed(".leasehold.v1.SearchResult.record.lease")

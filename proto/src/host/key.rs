@@ -1,5 +1,6 @@
 //! Host keys: message fields packed into one byte string, so that a single lookup finds the host.
 
+use smallvec::SmallVec;
 use std::borrow::Borrow;
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ impl KeyField {
 
 /// A value for each [`KeyField`], in their order. An empty value means that the field is absent.
 pub type KeyFields<'a> = [&'a [u8]; 8];
+
+type KeyBuffer = SmallVec<[u8; 256]>;
 
 /// The shape, then length and value of each field that is present. Keys are stored on disk, so this form must not
 /// change.
@@ -75,13 +78,22 @@ impl HostKey {
     /// The keys under which the host is indexed: this one and, if it has several link-layer addresses, one for each.
     /// No two hosts may share any of them.
     pub fn variants(&self) -> impl Iterator<Item = Self> {
+        std::iter::once(self.clone()).chain(self.alternatives().map(|fields| Self::new(&fields)))
+    }
+
+    /// Whether `key` is the variant for one of several link-layer addresses.
+    pub(super) fn has_variant(&self, key: &[u8]) -> bool {
+        self.alternatives().any(|fields| Self::encode(&fields).as_slice() == key)
+    }
+
+    fn alternatives(&self) -> impl Iterator<Item = KeyFields<'_>> {
         let several = self.has_several_link_layers().then(|| self.link_layers());
-        std::iter::once(self.clone()).chain(several.into_iter().flatten().map(|link_layer| {
+        several.into_iter().flatten().map(|link_layer| {
             let mut fields = self.fields();
             fields[KeyField::LinkLayer as usize] = link_layer;
             fields[KeyField::OtherLinkLayers as usize] = &[];
-            Self::new(&fields)
-        }))
+            fields
+        })
     }
 
     #[must_use]
@@ -101,9 +113,13 @@ impl HostKey {
     pub(crate) const FIELD_LEN_MAX: usize = 255;
 
     pub(super) fn new(fields: &KeyFields<'_>) -> Self {
-        let mut bytes = Vec::new();
+        Self(Self::encode(fields).as_slice().into())
+    }
+
+    fn encode(fields: &KeyFields<'_>) -> KeyBuffer {
+        let mut bytes = KeyBuffer::new();
         Self::write(Self::shape_of(fields), fields, |part| bytes.extend_from_slice(part));
-        Self(bytes.into())
+        bytes
     }
 
     /// The shape of a key with these fields. Fields that are empty or too long are left out.

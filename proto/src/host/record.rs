@@ -35,7 +35,15 @@ pub struct HostSettings {
     /// Reserved addresses and prefixes that follow the link when it is renumbered.
     pub suffixes: Vec<Prefix>,
     /// How many of [`Host::fixed`] come from `suffixes`.
-    resolved: usize,
+    pub(super) resolved: usize,
+}
+
+impl HostSettings {
+    pub(super) fn lifetimes_from_wire(preferred_secs: u32, valid_secs: u32) -> LifetimeHint {
+        let [preferred, valid] =
+            [preferred_secs, valid_secs].map(|secs| (secs != 0).then(|| Lifetime::from_wire(secs)));
+        LifetimeHint { preferred, valid }
+    }
 }
 
 static NO_SETTINGS: HostSettings = HostSettings {
@@ -72,28 +80,29 @@ impl Host {
     pub fn settings(&self) -> &HostSettings {
         self.settings.as_deref().unwrap_or(&NO_SETTINGS)
     }
-}
 
-/// Converts a stored host. Validate new ones with [`Network::check_hosts`](crate::network::Network::check_hosts).
-impl TryFrom<&v1::Host> for Host {
-    type Error = ConvertError;
-
-    fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
-        let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
+    /// Converts `raw`, with this link and these reservations instead of its own.
+    pub(crate) fn on_link(
+        raw: &v1::Host,
+        link: &str,
+        absolute: &[Prefix],
+        suffixes: Vec<Prefix>,
+        resolved: &[Prefix],
+    ) -> Self {
         let settings = HostSettings {
             options: stored_options(raw.options.as_ref()),
             hostname: raw.hostname.clone(),
-            lifetimes: LifetimeHint {
-                preferred: lifetime(raw.preferred_lifetime_secs),
-                valid: lifetime(raw.valid_lifetime_secs),
-            },
+            lifetimes: HostSettings::lifetimes_from_wire(
+                raw.preferred_lifetime_secs,
+                raw.valid_lifetime_secs,
+            ),
             classes: raw.classes.clone(),
-            suffixes: raw.suffixes.iter().map(convert::prefix).collect::<Result<_, _>>()?,
-            resolved: raw.resolved.len(),
+            suffixes,
+            resolved: resolved.len(),
         };
         let (iaid, other_link_layers) = (raw.iaid.map(u32::to_be_bytes), raw.other_link_layers.concat());
         let fields: KeyFields<'_> = [
-            raw.link.as_bytes(),
+            link.as_bytes(),
             &raw.interface_id,
             &raw.remote_id,
             &raw.subscriber_id,
@@ -102,12 +111,34 @@ impl TryFrom<&v1::Host> for Host {
             iaid.as_slice().as_flattened(),
             &other_link_layers,
         ];
-        Ok(Self {
-            name: raw.name.as_str().into(),
-            key: HostKey::new(&fields),
-            fixed: raw.fixed.iter().chain(&raw.resolved).map(convert::prefix).collect::<Result<_, _>>()?,
-            settings: (settings != NO_SETTINGS).then(|| Box::new(settings)),
-        })
+        Self::new(&raw.name, &fields, [absolute, resolved].concat().into(), settings)
+    }
+
+    #[inline]
+    pub(super) fn new(
+        name: &str,
+        fields: &KeyFields<'_>,
+        fixed: Box<[Prefix]>,
+        settings: HostSettings,
+    ) -> Self {
+        let settings = (settings != NO_SETTINGS).then(|| Box::new(settings));
+        Self { name: name.into(), key: HostKey::new(fields), fixed, settings }
+    }
+}
+
+/// Converts a stored host. Validate new ones with [`Network::check_hosts`](crate::network::Network::check_hosts).
+impl TryFrom<&v1::Host> for Host {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
+        let prefixes = |list: &[v1::Prefix]| list.iter().map(convert::prefix).collect::<Result<Vec<_>, _>>();
+        Ok(Self::on_link(
+            raw,
+            &raw.link,
+            &prefixes(&raw.fixed)?,
+            prefixes(&raw.suffixes)?,
+            &prefixes(&raw.resolved)?,
+        ))
     }
 }
 

@@ -148,18 +148,6 @@ impl TryFrom<&v1::Reservation> for Reservation {
     }
 }
 
-impl From<&HostEvent> for v1::HostEvent {
-    fn from(event: &HostEvent) -> Self {
-        let body = match event {
-            HostEvent::Host(host) => host_event::Body::Host(host.as_ref().into()),
-            HostEvent::HostRemoved(key) => host_event::Body::HostRemoved(key.as_bytes().to_vec()),
-            HostEvent::Reservation(reservation) => host_event::Body::Reservation(reservation.as_ref().into()),
-            HostEvent::ReservationEnded(prefix) => host_event::Body::ReservationEnded((*prefix).into()),
-        };
-        Self { body: Some(body) }
-    }
-}
-
 impl TryFrom<&v1::HostEvent> for HostEvent {
     type Error = ConvertError;
 

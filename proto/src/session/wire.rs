@@ -2,6 +2,7 @@
 
 use crate::convert::{ConvertError, address, convert_enum, prefix, required};
 use crate::frontend_level::FrontendLevel;
+use crate::host::HostEvent;
 use crate::lease::direct::{decode_each, encode_each};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::registration::{Registration, RegistrationUpdate};
@@ -278,7 +279,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::Draining { on } => store_event::Body::Draining(v1::Draining { on: *on }),
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
             StoreEvent::Reconfigure(command) => store_event::Body::Reconfigure(command.as_ref().into()),
-            StoreEvent::Host(event) => store_event::Body::Host(Box::new(event.into())),
+            StoreEvent::Host(event) => store_event::Body::Host(event.encode_to_vec().into()),
             StoreEvent::Registration(r) => store_event::Body::Registration(Box::new(r.as_ref().into())),
         };
         let unexpanded = match event {
@@ -319,7 +320,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
             store_event::Body::Reconfigure(command) => Self::Reconfigure(Arc::new(command.try_into()?)),
-            store_event::Body::Host(event) => Self::Host(event.as_ref().try_into()?),
+            store_event::Body::Host(event) => Self::Host(HostEvent::decode(event)?),
             store_event::Body::Registration(r) => Self::Registration(Arc::new(r.as_ref().try_into()?)),
         })
     }
@@ -355,7 +356,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 leases: encode_each(&c.leases, |lease, bytes| lease.encode(bytes)),
                 ranges: c.ranges.iter().map(Into::into).collect(),
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
-                hosts: c.hosts.iter().map(Into::into).collect(),
+                hosts: encode_each(&c.hosts, HostEvent::encode),
                 hosts_done: c.hosts_done,
                 done: c.done.is_some(),
                 index: c.done.unwrap_or_default().0,
@@ -436,7 +437,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                     .iter()
                     .map(|r| Registration::try_from(r).map(Arc::new))
                     .collect::<Result<_, _>>()?,
-                hosts: c.hosts.iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+                hosts: decode_each(&c.hosts, HostEvent::decode)?,
                 hosts_done: c.hosts_done,
                 done: c.done.then_some(LogIndex(c.index)),
             }),

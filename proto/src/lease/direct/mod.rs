@@ -5,7 +5,7 @@
 //! such as unknown fields or invalid input, falls back to prost. Field numbers come from `lease.proto`; the tests
 //! fail if a field is missing here.
 
-mod fields;
+pub(crate) mod fields;
 #[cfg(test)]
 mod tests;
 
@@ -127,7 +127,10 @@ impl LeaseUpdate {
     }
 }
 
-fn decode_with_prost<M: Message + Default>(bytes: &[u8], name: &'static str) -> Result<M, ConvertError> {
+pub(crate) fn decode_with_prost<M: Message + Default>(
+    bytes: &[u8],
+    name: &'static str,
+) -> Result<M, ConvertError> {
     M::decode(bytes).map_err(|error| ConvertError::Undecodable(name, error))
 }
 

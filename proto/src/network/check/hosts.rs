@@ -8,7 +8,7 @@ use crate::host::{Host, HostKey};
 use crate::network::error::{Item, NetworkError};
 use crate::network::model::{Link, Network};
 use crate::options::{Dictionary, encode_name};
-use crate::types::{Duid, Prefix};
+use crate::types::{Duid, FrontendId, Prefix};
 use crate::v1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,7 +58,8 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     let (absolute, suffixes) = (sorted(c, item, &raw.fixed)?, sorted(c, item, &raw.suffixes)?);
     let link = link_of(c, item, network, raw, &absolute);
     let resolved = link.map(|link| resolve(c, item, network, link, &suffixes)).unwrap_or_default();
-    let fixed = [absolute.as_slice(), &resolved].concat();
+    let host = Host::on_link(raw, link.map_or("", |link| link.name.as_str()), &absolute, suffixes, &resolved);
+    let fixed = &host.fixed;
     check_count(c, item, fixed.len())?;
     for (at, prefix) in fixed.iter().enumerate() {
         let duplicate = fixed[..at].iter().find(|other| other.overlaps(*prefix));
@@ -67,11 +68,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
             c.fail(item, field_of(*prefix), format!("{prefix} {reason}"));
         }
     }
-    let link = link.map(|link| link.name.clone()).unwrap_or_default();
-    let [fixed, suffixes, resolved] =
-        [absolute, suffixes, resolved].map(|list| list.into_iter().map(Into::into).collect());
-    let complete = v1::Host { link, fixed, suffixes, resolved, ..raw.clone() };
-    Host::try_from(&complete).ok().filter(|_| c.errors.len() == before)
+    (c.errors.len() == before).then_some(host)
 }
 
 fn check_count(c: &mut Checker, item: Item, count: usize) -> Option<()> {
@@ -205,16 +202,21 @@ impl Network {
     /// Validates store-managed hosts individually against this network, and fills in their links. Errors use
     /// [`Item::Global`].
     #[must_use]
-    pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
+    pub fn check_hosts<'h>(
+        &self,
+        hosts: impl IntoIterator<Item = &'h v1::Host>,
+    ) -> Vec<Result<Host, Vec<NetworkError>>> {
         let mut c = Checker::new(&self.wire);
         c.dictionary = Dictionary::new(&self.wire.definitions).unwrap_or_default();
         let check_one = |raw: &v1::Host| {
-            check_name(&mut c, Item::Global, &raw.name, &mut BTreeSet::new());
+            if let Err(error) = FrontendId::new(&raw.name) {
+                c.fail(Item::Global, "name", error.to_string());
+            }
             let host = check(&mut c, Item::Global, self, raw);
             let errors = std::mem::take(&mut c.errors);
             host.filter(|_| errors.is_empty()).ok_or(errors)
         };
-        hosts.iter().map(check_one).collect()
+        hosts.into_iter().map(check_one).collect()
     }
 
     /// Explains why `prefix` cannot be reserved on `link`, if it cannot.

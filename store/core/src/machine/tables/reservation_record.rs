@@ -115,7 +115,7 @@ impl ReservationRecord {
             claimed_by: wait.claimed_by.as_ref().map(|duid| duid.as_bytes().to_vec()),
         };
         v1::ReservationRow {
-            reservation: Some(self.shared.as_ref().into()),
+            reservation: self.shared.encode_to_vec().into(),
             link: self.link.0,
             given_since: self.assigned_since.map(|index| index.0),
             wait: self.wait.as_deref().map(wait),
@@ -137,9 +137,7 @@ impl ReservationRecord {
             }))
         };
         Ok(Self {
-            shared: Arc::new(
-                row.reservation.as_ref().ok_or(ConvertError::Missing("reservation"))?.try_into()?,
-            ),
+            shared: Arc::new(Reservation::decode(&row.reservation)?),
             link: LinkId(row.link),
             assigned_since: row.given_since.map(LogIndex),
             wait: row.wait.as_ref().map(wait).transpose()?,
