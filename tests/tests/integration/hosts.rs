@@ -153,11 +153,16 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
     let started = Instant::now();
     cluster.start_all()?;
     wait_until("both frontends to serve", 3 * TIMEOUT, || Ok(cluster.wait_serving(&["fe-a", "fe-b"]).ok()))?;
-    let plan = Plan::relayed(servers(&cluster), LINK_ADDRESS, hosts.min(2000));
-    let outcome =
-        Run::start(Plan { seed: PRINTER.into(), duration: Duration::from_secs(5), grace: TIMEOUT, ..plan })?
-            .join()?;
-    println!("{} hosts served {:.1?} after a restart of everything", outcome.held.len(), started.elapsed());
+    let run = |clients, duration, grace| -> Result<_> {
+        let plan = Plan::relayed(servers(&cluster), LINK_ADDRESS, clients);
+        Ok(Run::start(Plan { seed: PRINTER.into(), duration, grace, ..plan })?.join()?)
+    };
+    // Short attempts, because retransmission delays would otherwise dominate the measurement.
+    let attempt = Duration::from_millis(100);
+    let first = wait_until("the first lease", 3 * TIMEOUT, || Ok(run(1, attempt, attempt)?.held.pop()))?;
+    println!("first host served {:.1?} after a restart of everything", started.elapsed());
+    ensure!(first.prefix == address(0), "{first:?}");
+    let outcome = run(hosts.min(2000), Duration::from_secs(5), TIMEOUT)?;
     ensure!(outcome.report.passed, "{}", outcome.report);
     ensure!(!outcome.held.is_empty(), "no host was served");
     for lease in &outcome.held {

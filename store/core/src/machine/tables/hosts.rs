@@ -1,7 +1,7 @@
 //! The table of store-managed hosts. Hosts from the network file are kept in the network.
 
 use super::records::Records;
-use leasehold_proto::host::{Host, HostKey};
+use leasehold_proto::host::{Host, HostIndex, HostKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
@@ -10,11 +10,13 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct HostTable {
     records: Records<u64, Arc<Host>>,
+    /// The rows read before [`HostTable::finish_loading`].
+    loading: Vec<(u64, Arc<Host>)>,
     by_hostname: BTreeSet<(Box<str>, u64)>,
     /// The hostnames of the hosts that the current entry removed or replaced. Their DNS records are checked afterwards.
     pub(crate) released_hostnames: BTreeSet<String>,
     by_name: BTreeMap<Arc<str>, u64>,
-    by_key: BTreeMap<HostKey, u64>,
+    by_key: HostIndex,
     with_suffixes: BTreeSet<Arc<str>>,
 }
 
@@ -38,7 +40,7 @@ impl HostTable {
     }
 
     pub(crate) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        self.records.get(self.by_key.get(key)?)
+        self.by_key.get(key.as_bytes())
     }
 
     pub(crate) fn with_suffixes(&self) -> impl Iterator<Item = &Arc<Host>> {
@@ -60,25 +62,46 @@ impl HostTable {
             self.released_hostnames.insert(hostname);
         }
         self.with_suffixes.remove(name);
-        for key in host.key.variants() {
-            self.by_key.remove(&key);
-        }
+        self.by_key.remove(&host.key);
         Some(host)
     }
 
-    /// Loads a host from its row.
+    /// Reads a row. The host is visible after [`HostTable::finish_loading`].
     pub(crate) fn load(&mut self, number: u64, host: Host) {
-        self.index(number, &host);
-        self.records.load(number, Arc::new(host));
+        self.loading.push((number, Arc::new(host)));
     }
 
-    fn index(&mut self, number: u64, host: &Host) {
+    /// Builds an empty table's indexes by sorting, which is several times as fast as inserting each host.
+    pub(crate) fn finish_loading(&mut self) {
+        let hosts = std::mem::take(&mut self.loading);
+        if self.records.is_empty() {
+            let (mut names, mut hostnames) = (Vec::with_capacity(hosts.len()), Vec::new());
+            self.by_key = HostIndex::with_capacity(hosts.len());
+            for (number, host) in &hosts {
+                names.push((Arc::clone(&host.name), *number));
+                hostnames.extend(host.hostname().map(|hostname| (hostname.into_boxed_str(), *number)));
+                self.index_key_and_suffixes(host);
+            }
+            names.sort_by_cached_key(|(name, _)| first_bytes(name));
+            hostnames.sort_by_cached_key(|(hostname, _)| first_bytes(hostname));
+            (self.by_name, self.by_hostname) = (names.into_iter().collect(), hostnames.into_iter().collect());
+        } else {
+            hosts.iter().for_each(|(number, host)| self.index(*number, host));
+        }
+        self.records.load_all(hosts);
+    }
+
+    fn index(&mut self, number: u64, host: &Arc<Host>) {
         self.by_hostname.extend(host.hostname().map(|hostname| (hostname.into(), number)));
         self.by_name.insert(Arc::clone(&host.name), number);
+        self.index_key_and_suffixes(host);
+    }
+
+    fn index_key_and_suffixes(&mut self, host: &Arc<Host>) {
         if !host.settings().suffixes.is_empty() {
             self.with_suffixes.insert(Arc::clone(&host.name));
         }
-        self.by_key.extend(host.key.variants().map(|key| (key, number)));
+        self.by_key.insert(host, ());
     }
 
     /// Checks that the indexes have one entry per name and key.
@@ -96,4 +119,11 @@ impl HostTable {
         let after = self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
         after.filter_map(|(_, number)| self.get(number))
     }
+}
+
+/// Orders most names without a cache miss per comparison. Collecting them into a tree orders the rest.
+fn first_bytes(name: &str) -> [u64; 3] {
+    let mut words = [[0; 8]; 3];
+    words.as_flattened_mut().iter_mut().zip(name.bytes()).for_each(|(to, byte)| *to = byte);
+    words.map(u64::from_be_bytes)
 }

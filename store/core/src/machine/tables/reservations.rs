@@ -23,6 +23,8 @@ const PAUSE_PER_RESERVATION: Duration = Duration::from_micros(100);
 #[derive(Debug, Default)]
 pub(crate) struct ReservationTable {
     records: Records<Prefix, ReservationRecord>,
+    /// The rows read before [`ReservationTable::finish_loading`].
+    loading: Vec<(Prefix, ReservationRecord)>,
     lengths: PrefixLengths,
     waiting: BTreeSet<Prefix>,
     unconfirmed: BTreeSet<(Confirmation, Prefix)>,
@@ -58,31 +60,34 @@ impl ReservationTable {
     /// Stores a record without notifying sessions.
     pub(crate) fn put_silently(&mut self, record: ReservationRecord) {
         self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
-        self.save_previous(record.shared.prefix);
-        self.index(&record);
-        self.records.insert(record.shared.prefix, record);
+        let (new, is_waiting) = (Arc::clone(&record.shared), record.is_waiting());
+        match self.records.replace(new.prefix, record) {
+            Some(old) => self.unindex(&old),
+            None => {
+                self.lengths.add(new.prefix);
+                self.previous.extend(new.lease.is_some().then_some((new.prefix, None)));
+            }
+        }
+        self.index(&new, is_waiting);
     }
 
     pub(crate) fn remove(&mut self, prefix: Prefix, out: &mut Applied) {
-        self.save_previous(prefix);
-        if self.records.remove(&prefix).is_some() {
+        if let Some(old) = self.records.remove(&prefix) {
             self.lengths.remove(prefix);
-            self.waiting.remove(&prefix);
+            self.unindex(&old);
             out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::ReservationEnded(prefix)));
         }
     }
 
-    /// Saves the fixed lease of a record that is about to change, and drops the index entries that depend on it.
-    fn save_previous(&mut self, prefix: Prefix) {
-        let record = self.records.get(&prefix);
-        if let Some(record) = record {
-            self.unconfirmed.remove(&(record.shared.confirmation, prefix));
-        }
-        let lease = record.and_then(|record| record.shared.lease.clone());
-        if let Some(lease) = &lease {
+    /// Drops the index entries of a replaced or removed record, and saves its fixed lease.
+    fn unindex(&mut self, old: &ReservationRecord) {
+        let Reservation { prefix, confirmation, ref lease, .. } = *old.shared;
+        self.waiting.remove(&prefix);
+        self.unconfirmed.remove(&(confirmation, prefix));
+        if let Some(lease) = lease {
             self.by_expiry.remove(&(lease.valid_until, prefix));
         }
-        self.previous.push((prefix, lease));
+        self.previous.push((prefix, lease.clone()));
     }
 
     pub(crate) fn take_previous(&mut self) -> PreviousLeases {
@@ -102,19 +107,14 @@ impl ReservationTable {
             .map(|(_, prefix)| *prefix)
     }
 
-    fn index(&mut self, record: &ReservationRecord) {
-        let prefix = record.shared.prefix;
-        self.by_expiry.extend(record.shared.lease.as_ref().map(|lease| (lease.valid_until, prefix)));
-        if !self.records.contains_key(&prefix) {
-            self.lengths.add(prefix);
+    fn index(&mut self, reservation: &Reservation, is_waiting: bool) {
+        let Reservation { prefix, confirmation, ref lease, .. } = *reservation;
+        self.by_expiry.extend(lease.as_ref().map(|lease| (lease.valid_until, prefix)));
+        if !confirmation.is_confirmed() {
+            self.unconfirmed.insert((confirmation, prefix));
         }
-        if !record.shared.confirmation.is_confirmed() {
-            self.unconfirmed.insert((record.shared.confirmation, prefix));
-        }
-        if record.is_waiting() {
+        if is_waiting {
             self.waiting.insert(prefix);
-        } else {
-            self.waiting.remove(&prefix);
         }
     }
 
@@ -122,9 +122,10 @@ impl ReservationTable {
     pub(crate) fn intersecting(&self, first: u128, last: u128) -> impl Iterator<Item = &ReservationRecord> {
         let around =
             self.lengths.enclosing(Prefix::address(first)).filter_map(|outer| self.records.get(&outer));
-        around.chain(
-            self.records.range(Prefix::address(first)..=Prefix::address(last)).map(|(_, record)| record),
-        )
+        // An upper bound would cost a second search.
+        let inside =
+            self.records.range(Prefix::address(first)..).take_while(move |(at, _)| at.bits() <= last);
+        around.chain(inside.map(|(_, record)| record))
     }
 
     pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &ReservationRecord> {
@@ -204,13 +205,21 @@ impl ReservationTable {
         Ok(())
     }
 
-    /// Loads a record from its row.
+    /// Reads a row. The record is visible after [`ReservationTable::finish_loading`].
     pub(crate) fn load(&mut self, row: v1::ReservationRow) -> Result<(), ConvertError> {
-        let row = &row;
-        let record = ReservationRecord::from_row(row)?;
-        self.index(&record);
-        self.records.load(record.shared.prefix, record);
+        let record = ReservationRecord::from_row(&row)?;
+        if self.records.contains_key(&record.shared.prefix) {
+            self.waiting.remove(&record.shared.prefix);
+        } else {
+            self.lengths.add(record.shared.prefix);
+        }
+        self.index(&record.shared, record.is_waiting());
+        self.loading.push((record.shared.prefix, record));
         Ok(())
+    }
+
+    pub(crate) fn finish_loading(&mut self) {
+        self.records.load_all(std::mem::take(&mut self.loading));
     }
 
     /// Clears the old cluster's sessions and log indexes from a restored record.

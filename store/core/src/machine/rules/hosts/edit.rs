@@ -75,7 +75,7 @@ pub(super) fn put_host(
     out: &mut Applied,
 ) -> Result<HostChange, String> {
     let name = &host.name;
-    match writer.hosts.named(name) {
+    let exists = match writer.hosts.named(name) {
         Some(old) if *old == host => return Ok(HostChange::Unchanged),
         Some(_) if !replace => {
             return Err(format!("host `{name}` already exists: use --replace, or choose another name"));
@@ -84,19 +84,18 @@ pub(super) fn put_host(
         None if writer.hosts.len() >= HOSTS_MAX => {
             return Err(format!("the store has reached its limit of {HOSTS_MAX} host reservations"));
         }
-        _ => {}
-    }
+        old => old.is_some(),
+    };
     if let Some(clash) =
         find_clash(writer.cluster, writer.hosts, writer.reservations, &host, |other| other.name != *name)
     {
         return Err(clash);
     }
-    let old = writer.hosts.remove(name);
-    if let Some(old) = &old {
-        withdraw(writer, old, Some(&host), out);
+    if exists && let Some(old) = writer.hosts.remove(name) {
+        withdraw(writer, &old, Some(&host), out);
     }
     add(writer, host, out);
-    Ok(if old.is_some() { HostChange::Changed } else { HostChange::Added })
+    Ok(if exists { HostChange::Changed } else { HostChange::Added })
 }
 
 fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {

@@ -61,3 +61,17 @@ fn r10_restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
     assert_eq!(fx.changes_at(6, 10_017_000), None);
     assert_eq!([5, 7].map(|at| fx.access(at)), [Open, Open].map(Some));
 }
+
+#[test]
+fn restarted_node_finds_and_orders_hosts_whose_names_differ_late() {
+    let (mut fx, ..) = serving(host("printer", 1, 5));
+    for n in (0..60_u16).map(|n| n * 37 % 60) {
+        let name = format!("{}{n}", "a".repeat(usize::from(n % 3) * 12));
+        fx.put(v1::Host { interface_id: n.to_be_bytes().into(), ..host(&name, 2, OUTSIDE + n) }).unwrap();
+    }
+    let restarted = fx.restarted().machine;
+    assert!(restarted.hosts_after("").eq(fx.machine.hosts_after("")));
+    for host in fx.machine.hosts_after("") {
+        assert_eq!([restarted.host_named(&host.name), restarted.host_with(&host.key)], [Some(host); 2]);
+    }
+}
