@@ -90,14 +90,20 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
 
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
-    let checked = machine.network().map(|network| network.check_hosts(&request.hosts)).unwrap_or_default();
     let replaces = request.replace || request.expected.is_some();
+    let old = |name: &str| machine.host_named(name).filter(|_| replaces).map(Arc::as_ref);
+    // Validating a host costs more than ruling it out.
+    let (positions, hosts): (Vec<_>, Vec<_>) = (0..)
+        .zip(&request.hosts)
+        .filter(|(_, new)| lease_loss::may_displace(machine, old(&new.name), new))
+        .unzip();
+    let checked = machine.network().map(|network| network.check_hosts(hosts)).unwrap_or_default();
     let refusal = |new: &Host| {
-        let old = machine.host_named(&new.name).filter(|_| replaces).map(Arc::as_ref);
-        let (_, loss) = lease_loss::displaced(machine, old.into_iter(), std::iter::once(new)).next()?;
+        let (_, loss) =
+            lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new)).next()?;
         Some(format!("{loss}; use --allow-lease-loss if this is intended"))
     };
-    checked.iter().enumerate().filter_map(|(at, host)| Some((at, refusal(host.as_ref().ok()?)?))).collect()
+    positions.into_iter().zip(checked).filter_map(|(at, host)| Some((at, refusal(&host.ok()?)?))).collect()
 }
 
 fn check_expected<'a>(
@@ -197,6 +203,7 @@ impl AdminService {
             other => return Err(errors::unexpected(&other)),
         };
         let mut replica = lock(&self.replica);
+        let has_waits = replica.machine.waiting_reservations_above(None).next().is_some();
         let mut waiting = BTreeSet::new();
         let mut changed = Vec::new();
         for ((name, old), result) in names.iter().zip(&before).zip(&results) {
@@ -205,8 +212,11 @@ impl AdminService {
                 HostChange::Unchanged => {}
                 _ => changed.push(name.as_str()),
             }
-            let fixed = old.iter().chain(replica.machine.host_named(name)).flat_map(|host| &host.fixed);
-            waiting.extend(fixed.copied().filter(|prefix| replica.machine.is_reservation_waiting(*prefix)));
+            if has_waits {
+                let fixed = old.iter().chain(replica.machine.host_named(name)).flat_map(|host| &host.fixed);
+                waiting
+                    .extend(fixed.copied().filter(|prefix| replica.machine.is_reservation_waiting(*prefix)));
+            }
         }
         // Full requests are part of a large import. Only log them, so that they do not flood the journal.
         if names.len() == HOSTS_PER_COMMAND {

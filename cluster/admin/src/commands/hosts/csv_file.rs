@@ -231,8 +231,9 @@ impl<'t> HostReader<'t> {
             warnings
                 .about_row("repeated", format_args!("line {first} has the same name, using `{}`", host.name));
         }
-        let is_duplicate = self.names.contains_key(&host.name);
+        let known = self.names.len();
         let first = *self.names.entry(host.name.clone()).or_insert(line);
+        let is_duplicate = self.names.len() == known;
         let duplicate = || format!("line {first} already uses this name; merge the two rows or rename one");
         (row, is_duplicate.then(duplicate))
     }

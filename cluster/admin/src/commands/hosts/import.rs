@@ -21,6 +21,8 @@ use crate::options::GlobalOptions;
 
 /// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
 const CHUNK_BYTES: usize = 512 << 10;
+/// Reading shares its thread with the connection, and a dry run can be cancelled only when it yields.
+const ROWS_PER_YIELD: usize = 50;
 
 pub struct ImportOptions<'a> {
     /// The file's name for errors and progress on standard error. With `None`, nothing is printed.
@@ -184,9 +186,40 @@ impl Import<'_> {
         Ok(())
     }
 
+    /// Reads each chunk while the store applies the previous one. Only one is in flight, because their order matters.
     async fn put(&mut self, rows: impl Iterator<Item = (Row, Option<String>)>) -> Result<(), AdminError> {
+        let (access, refuse_lease_loss, mut rows) =
+            (self.access, self.options.refuse_lease_loss, rows.fuse());
+        let mut next = self.read_chunk(&mut rows).await;
+        while let Some(chunk) = next {
+            let request = || v1::PutHostsRequest {
+                hosts: Row::hosts(&chunk),
+                replace: true,
+                refuse_lease_loss,
+                expected: None,
+            };
+            let previewed = self.preview.as_mut().map(|preview| preview.put(&chunk));
+            let send = async {
+                match previewed {
+                    Some(response) => Ok(response),
+                    None if chunk.is_empty() => Ok(v1::ChangeHostsAnswer::default()),
+                    None => access.call(async |mut store| store.put_hosts(request()).await).await,
+                }
+            };
+            let response;
+            (response, next) = tokio::join!(send, self.read_chunk(&mut rows));
+            self.conflicts.extend(self.totals.count(chunk, response?));
+        }
+        Ok(())
+    }
+
+    /// The valid rows of the next chunk. Invalid ones are neither written to the Raft log nor kept for a retry.
+    async fn read_chunk(&mut self, rows: impl Iterator<Item = (Row, Option<String>)>) -> Option<Vec<Row>> {
         let (mut chunk, mut bytes) = (Vec::new(), 0);
-        for (row, error) in rows {
+        for (at, (row, error)) in rows.enumerate() {
+            if at.is_multiple_of(ROWS_PER_YIELD) {
+                tokio::task::yield_now().await;
+            }
             if let Some(reason) = error {
                 self.refuse(&row, &reason);
                 continue;
@@ -194,20 +227,14 @@ impl Import<'_> {
             bytes += row.host.encoded_len();
             chunk.push(row);
             if chunk.len() == HOSTS_PER_COMMAND || bytes >= CHUNK_BYTES {
-                self.put_chunk(std::mem::take(&mut chunk)).await?;
-                bytes = 0;
+                break;
             }
         }
-        self.put_chunk(chunk).await
-    }
-
-    /// Validates rows first, so that invalid ones are neither written to the Raft log nor kept for a retry.
-    async fn put_chunk(&mut self, chunk: Vec<Row>) -> Result<(), AdminError> {
-        // A dry run awaits nothing else, so it could not be cancelled.
-        tokio::task::yield_now().await;
+        chunk.first()?;
         self.bar.inc(chunk.len() as u64);
-        let mut valid = Vec::new();
-        for (checked, row) in self.network.check_hosts(&Row::hosts(&chunk)).into_iter().zip(chunk) {
+        let mut valid = Vec::with_capacity(chunk.len());
+        let checked = self.network.check_hosts(chunk.iter().map(|row| &*row.host));
+        for (checked, row) in checked.into_iter().zip(chunk) {
             match checked {
                 Ok(_) => valid.push(row),
                 Err(errors) => {
@@ -215,18 +242,6 @@ impl Import<'_> {
                 }
             }
         }
-        let request = || v1::PutHostsRequest {
-            hosts: Row::hosts(&valid),
-            replace: true,
-            refuse_lease_loss: self.options.refuse_lease_loss,
-            expected: None,
-        };
-        let response = match &mut self.preview {
-            _ if valid.is_empty() => return Ok(()),
-            Some(preview) => preview.put(&valid),
-            None => self.access.call(async |mut store| store.put_hosts(request()).await).await?,
-        };
-        self.conflicts.extend(self.totals.count(valid, response));
-        Ok(())
+        Some(valid)
     }
 }
