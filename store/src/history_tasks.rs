@@ -115,7 +115,7 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
 
 /// Continuously writes queued lines.
 pub(crate) async fn write_lines(history: Arc<History>) {
-    loop {
+    while history.has_line_output() {
         let writing = Arc::clone(&history);
         if !spawn_blocking(move || writing.write_lines()).await.unwrap_or(false) {
             sleep(POLL_INTERVAL).await;

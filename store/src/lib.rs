@@ -12,6 +12,7 @@
 mod bootstrap;
 mod clock;
 mod config;
+mod delta;
 mod dns;
 pub mod export;
 pub mod history;

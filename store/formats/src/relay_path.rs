@@ -15,35 +15,54 @@ const CLIENT_LINK_LAYER: u16 = 79;
 /// Returns `None` for a directly connected client. A malformed chain is parsed up to the error.
 #[must_use]
 pub fn parse(relay: RelayData<'_>) -> Option<RelayPath> {
+    let mut path = None;
+    parse_into(relay, &mut path);
+    path
+}
+
+/// Like [`parse`], but reuses the buffers of an earlier path.
+pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
     if relay.relay_chain.is_empty() && relay.relay_source.is_none() {
-        return None;
+        *path = None;
+        return;
     }
-    let mut path = RelayPath {
-        relay: relay.relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
-        peer_address: relay.peer_address.octets().to_vec(),
-        ..RelayPath::default()
-    };
+    let RelayPath {
+        relay: source,
+        link_address,
+        peer_address,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        link_layer,
+    } = path.get_or_insert_default();
+    for field in
+        [&mut *source, link_address, peer_address, interface_id, remote_id, subscriber_id, link_layer]
+    {
+        field.clear();
+    }
+    if let Some((address, _)) = relay.relay_source {
+        source.extend_from_slice(&address.octets());
+    }
+    peer_address.extend_from_slice(&relay.peer_address.octets());
     // Inner relays are parsed later, so their values override those of outer ones.
     let mut level = relay.relay_chain;
     while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN) {
-        let link_address = &header[2..18];
-        if link_address.iter().any(|byte| *byte != 0) {
-            path.link_address = link_address.to_vec();
+        if header[2..18] != [0; 16] {
+            header[2..18].clone_into(link_address);
         }
         // Only the relay on the client's link knows its link-layer address (RFC 6939 §6).
-        path.link_layer.clear();
+        link_layer.clear();
         while let Some((code, data)) = take_option(&mut options) {
             match code {
                 RELAY_MESSAGE => level = data,
-                INTERFACE_ID => path.interface_id = data.to_vec(),
-                REMOTE_ID => path.remote_id = data.to_vec(),
-                SUBSCRIBER_ID => path.subscriber_id = data.to_vec(),
-                CLIENT_LINK_LAYER => path.link_layer = data.get(2..).unwrap_or_default().to_vec(),
+                INTERFACE_ID => data.clone_into(interface_id),
+                REMOTE_ID => data.clone_into(remote_id),
+                SUBSCRIBER_ID => data.clone_into(subscriber_id),
+                CLIENT_LINK_LAYER => data.get(2..).unwrap_or_default().clone_into(link_layer),
                 _ => {}
             }
         }
     }
-    Some(path)
 }
 
 /// The Relay-Ids and Remote-Ids of all levels, each with its option code.

@@ -8,6 +8,7 @@
 
 mod assignments;
 mod config;
+mod disk;
 mod lines;
 mod record;
 mod recorder;

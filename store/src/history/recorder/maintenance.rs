@@ -1,8 +1,9 @@
 //! Lease history maintenance: retention, line output and metrics.
 
-use leasehold_store_raft::rocks::{DAY_MS, DiskError};
+use leasehold_store_raft::rocks::DiskError;
 
 use super::{History, HistoryMetrics, Summary, locked};
+use crate::history::disk::DAY_MS;
 
 impl History {
     /// Deletes the days older than `keep`. Blocks.
@@ -21,6 +22,10 @@ impl History {
         summary.mark.outages.retain(|outage| outage.until_unix_ms >= first_day);
         drop((summary, guard));
         self.db()?.drop_before(retained_from)
+    }
+
+    pub(crate) fn has_line_output(&self) -> bool {
+        self.lines.is_some()
     }
 
     /// Writes the oldest queued lines. Returns false if there are none or the write fails. Blocks.

@@ -8,18 +8,19 @@ use std::os::unix::fs::DirBuilderExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold_proto::network::Network;
-use leasehold_proto::v1::{self, HistoryMark, OutgoingChanges};
+use leasehold_proto::v1::{self, HistoryMark};
 use leasehold_store_core::machine::Change;
 use leasehold_store_raft::SideRecord;
-use leasehold_store_raft::rocks::{DiskError, HistoryDb, Space};
+use leasehold_store_raft::rocks::{DiskError, Space};
 
 use super::config::{HistoryConfig, HistoryError};
+use super::disk::{Block, Database};
 use super::lines::LineWriter;
 use super::record::{self, Clocks};
 use super::spans::{self, span};
 
-/// Number of unsaved changes at which applying entries blocks.
-const UNSAVED_MAX: usize = 50_000;
+/// Size of the queue at which applying entries blocks.
+const UNSAVED_BYTES_MAX: usize = 8 << 20;
 /// A pause in cluster time of at least this length counts as an outage. Elections are shorter.
 const OUTAGE_MIN_MS: u64 = 5_000;
 
@@ -36,7 +37,11 @@ pub struct AppliedChanges {
 }
 
 enum Unsaved {
-    Applied(AppliedChanges),
+    Applied {
+        position: (u32, u64),
+        clocks: Clocks,
+        blocks: Vec<Block>,
+    },
     /// The machine was loaded with the state of this incarnation and log index.
     Loaded((u32, u64)),
 }
@@ -44,7 +49,7 @@ enum Unsaved {
 #[derive(Default)]
 struct Queue {
     items: Vec<Unsaved>,
-    changes: usize,
+    bytes: usize,
 }
 
 /// In-memory summary of the database.
@@ -61,7 +66,7 @@ struct Summary {
 pub struct History {
     config: HistoryConfig,
     /// `None` once closed.
-    db: Mutex<Option<Arc<HistoryDb>>>,
+    db: Mutex<Option<Arc<Database>>>,
     queue: Mutex<Queue>,
     /// Held during each write. Readers lock only `summary`, so a hung disk does not block them.
     write_lock: Mutex<()>,
@@ -85,7 +90,7 @@ impl History {
             created.map_err(|error| {
                 DiskError::system("creating the lease history directory", &config.dir, &error)
             })?;
-            let db = HistoryDb::open(&config.dir)?;
+            let db = Database::open(&config.dir)?;
             Ok((db.mark()?, db))
         };
         let (mark, db) = open().map_err(|error| match error {
@@ -110,11 +115,15 @@ impl History {
         drop(db);
     }
 
-    /// Queues the changes of the next entry.
-    pub fn applied(&self, applied: AppliedChanges) {
+    /// Queues the changes of the next entry. Encoding them is cheapest here, while they are in the processor's cache.
+    pub fn applied(&self, AppliedChanges { position, clocks, network, changes }: AppliedChanges) {
+        let blocks = Block::encode((0..).zip(&changes), |(place, change), into| {
+            record::fill(change, network.as_deref(), clocks, into);
+            (into.index, into.place) = (position.1, place);
+        });
         let mut queue = locked(&self.queue);
-        queue.changes += 1 + applied.changes.len();
-        queue.items.push(Unsaved::Applied(applied));
+        queue.bytes += size_of::<Unsaved>() + blocks.iter().map(Block::size).sum::<usize>();
+        queue.items.push(Unsaved::Applied { position, clocks, blocks });
     }
 
     /// Records that the machine resumes from the state at this incarnation and log index.
@@ -127,50 +136,33 @@ impl History {
         let _guard = locked(&self.write_lock);
         let mut summary = locked(&self.summary).clone();
         let db = self.db().map_err(|error| error.to_string())?;
-        let mut changes = Vec::new();
-        for change in page.changes {
-            if !db.contains(&change).map_err(|error| error.to_string())? {
-                changes.push(change);
-            }
-        }
+        let mut changes = page.changes;
+        let blocks = db.blocks_to_add(&mut changes).map_err(|error| error.to_string())?;
+        summary.written += changes.len() as u64;
         // A new node writes no lines for changes that predate it.
         let lines_from = self.lines.as_ref().map_or(0, |_| summary.mark.lines_from_unix_ms);
-        let outgoing = changes.iter().filter(|change| (1..=change.at_unix_ms).contains(&lines_from));
-        let outgoing = outgoing.cloned().collect();
+        changes.retain(|change| (1..=change.at_unix_ms).contains(&lines_from));
         page.complete.into_iter().for_each(|span| spans::add(&mut summary.mark.recorded, span));
         page.outages.into_iter().for_each(|span| spans::add(&mut summary.mark.outages, span));
-        self.write(changes, outgoing, &mut summary)?;
+        self.write(&blocks, changes, &mut summary.mark)?;
         *locked(&self.summary) = summary;
         Ok(())
     }
 
     fn write(
         &self,
-        changes: Vec<v1::Change>,
+        blocks: &[Block],
         outgoing: Vec<v1::Change>,
-        summary: &mut Summary,
+        mark: &mut HistoryMark,
     ) -> Result<(), String> {
         let dir = self.config.dir.display();
         if Space::of(&self.config.dir).is_some_and(Space::is_nearly_full) {
             return Err(format!("the disk containing {dir} is nearly full; free up space or lower `keep`"));
         }
-        let mark = &mut summary.mark;
-        for prefix in changes.iter().filter_map(|change| change.holder.as_ref()?.prefix.as_ref()) {
-            if !mark.lengths_bits.contains(&prefix.length_bits) {
-                mark.lengths_bits.push(prefix.length_bits);
-            }
-        }
-        let outgoing = (!outgoing.is_empty()).then(|| {
-            mark.next_outgoing += 1;
-            (mark.next_outgoing - 1, OutgoingChanges { changes: outgoing })
-        });
-        summary.written += changes.len() as u64;
-        self.db()
-            .and_then(|db| db.write(changes, outgoing, mark, record::aliases))
-            .map_err(|error| error.to_string())
+        self.db().and_then(|db| db.write(blocks, outgoing, mark)).map_err(|error| error.to_string())
     }
 
-    fn db(&self) -> Result<Arc<HistoryDb>, DiskError> {
+    fn db(&self) -> Result<Arc<Database>, DiskError> {
         let (path, detail) = (self.config.dir.clone(), "the node is shutting down".to_owned());
         locked(&self.db).clone().ok_or(DiskError::Other {
             operation: "accessing the lease history",
@@ -227,26 +219,25 @@ impl SideRecord for History {
             return;
         }
         let mut summary = locked(&self.summary).clone();
-        let (mut changes, mut outgoing) = (Vec::new(), Vec::new());
+        let (mut all, mut outgoing) = (Vec::new(), Vec::new());
         for item in items {
             match item {
                 Unsaved::Loaded((incarnation, index)) => {
                     summary.is_contiguous =
                         incarnation == summary.mark.incarnation && index <= summary.mark.index;
                 }
-                Unsaved::Applied(entry) if entry.clocks.unix_ms == 0 => summary.is_contiguous = false,
-                Unsaved::Applied(entry) => {
-                    let is_replay = summary.advance(entry.position, entry.clocks);
-                    for (place, change) in (0..).zip(&entry.changes) {
-                        let change = record::change(change, entry.network.as_deref(), entry.clocks);
-                        let change = v1::Change { index: entry.position.1, place, ..change };
-                        outgoing.extend((self.lines.is_some() && !is_replay).then(|| change.clone()));
-                        changes.push(change);
+                Unsaved::Applied { clocks, .. } if clocks.unix_ms == 0 => summary.is_contiguous = false,
+                Unsaved::Applied { position, clocks, blocks } => {
+                    let is_replay = summary.advance(position, clocks);
+                    if self.lines.is_some() && !is_replay {
+                        outgoing.extend(blocks.iter().flat_map(Block::changes));
                     }
+                    summary.written += blocks.iter().map(|block| block.len).sum::<u64>();
+                    all.extend(blocks);
                 }
             }
         }
-        match self.write(changes, outgoing, &mut summary) {
+        match self.write(&all, outgoing, &mut summary.mark) {
             Ok(()) => *locked(&self.summary) = Summary { write_error: None, ..summary },
             Err(why) => {
                 let problem = format!("cannot write the lease history: {why}");
@@ -263,7 +254,7 @@ impl SideRecord for History {
     }
 
     fn is_behind(&self) -> bool {
-        locked(&self.queue).changes >= UNSAVED_MAX
+        locked(&self.queue).bytes >= UNSAVED_BYTES_MAX
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, TimeSpan};
-use leasehold_store_raft::rocks::{DiskError, Subject, change_key};
+use leasehold_store_raft::rocks::DiskError;
 
 use super::{History, Summary, locked};
 use crate::history::assignments::{Assignments, HistoryQuery};
+use crate::history::disk::{ChangeId, Subject};
 use crate::history::spans::{self, span};
 
 /// Maximum number of changes per page.
@@ -74,12 +75,15 @@ impl History {
         (as_of, mut current): ((u64, u64), Vec<v1::Change>),
         now_unix_ms: u64,
     ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
+        let prefixes: Vec<v1::Prefix>;
         let subjects = match query {
-            HistoryQuery::Client(duid) => vec![Subject::client(duid.as_bytes())],
+            HistoryQuery::Client(duid) => vec![Subject::Client(duid.as_bytes())],
             HistoryQuery::Address(address) => {
                 let lengths = locked(&self.summary).mark.lengths_bits.clone();
-                let prefixes = lengths.into_iter().filter_map(|bits| Prefix::containing(*address, bits).ok());
-                prefixes.map(|prefix| Subject::prefix(&prefix.into())).collect()
+                let containing =
+                    lengths.into_iter().filter_map(|bits| Prefix::containing(*address, bits).ok());
+                prefixes = containing.map(Into::into).collect();
+                prefixes.iter().map(Subject::Prefix).collect()
             }
         };
         let from = during.from_unix_ms.max(self.retained_from(now_unix_ms));
@@ -88,14 +92,15 @@ impl History {
         }
         let mut assignments = Assignments::new(span(from, during.until_unix_ms));
         let db = self.db()?;
-        for subject in &subjects {
-            db.scan_subject(subject, |change| {
+        for subject in subjects {
+            db.scan_subject(subject, 0, |change| {
                 let is_newer = (change.at_unix_ms, change.index) > as_of;
                 // An expired lease adds nothing to its history record, and its times have drifted with each outage.
                 current.retain(|old| {
                     prefix(old) != prefix(&change) || !is_newer && old.kind() != v1::ChangeKind::Expired
                 });
                 assignments.push(change);
+                true
             })?;
         }
         current.into_iter().for_each(|change| assignments.push(change));
@@ -110,14 +115,14 @@ impl History {
         limit: usize,
     ) -> Result<BTreeSet<Duid>, DiskError> {
         let mut clients = BTreeSet::new();
-        self.db()?.scan_alias(alias, from_unix_ms, |duid| {
-            clients.extend(Duid::new(duid).ok());
+        self.db()?.scan_subject(Subject::Alias(alias), from_unix_ms, |change| {
+            clients.extend(change.holder.and_then(|holder| Duid::new(&holder.duid).ok()));
             clients.len() < limit
         })?;
         Ok(clients)
     }
 
-    /// Returns one page of the changes in `during`, starting at key `from`, and the key of the next page, if any.
+    /// Returns one page of the changes in `during`, starting at token `from`, and the token of the next page, if any.
     /// Blocks.
     pub fn changes(
         &self,
@@ -125,12 +130,16 @@ impl History {
         from: &[u8],
         now_unix_ms: u64,
     ) -> Result<(Vec<v1::Change>, Vec<u8>), DiskError> {
-        let first = change_key(during.from_unix_ms.max(self.retained_from(now_unix_ms)), 0, 0);
+        let first = ChangeId {
+            at_unix_ms: during.from_unix_ms.max(self.retained_from(now_unix_ms)),
+            index: 0,
+            place: 0,
+        };
         let (mut changes, mut next) = (Vec::new(), Vec::new());
-        self.db()?.scan(from.max(&first), |change| {
+        self.db()?.scan(ChangeId::parse(from).unwrap_or_default().max(first), |change| {
             let is_wanted = change.at_unix_ms <= during.until_unix_ms;
             if is_wanted && changes.len() == PAGE_LEN {
-                next = change_key(change.at_unix_ms, change.index, change.place);
+                next = ChangeId::of(&change).page_token();
             } else if is_wanted {
                 changes.push(change);
             }
