@@ -1,5 +1,7 @@
 //! An in-memory buffer of recent lease changes, from which watches resume. It is the same on every node.
 
+mod packed;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -7,6 +9,8 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::HeldChange;
 use tokio::sync::watch;
+
+use packed::PackedChanges;
 
 /// Buffer capacity. At 500 changes a second, a watch can be disconnected for four minutes.
 const CHANGES_MAX: usize = 1 << 17;
@@ -33,7 +37,15 @@ impl EntryStamp {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) at: EntryStamp,
-    pub(crate) changes: Vec<HeldChange>,
+    len: usize,
+    changes: PackedChanges,
+}
+
+impl Entry {
+    /// If a lease kept its binding and optional fields, `old` is the new lease too: they have the same query keys.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = HeldChange> {
+        self.changes.unpack()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -65,12 +77,16 @@ impl RecentChanges {
         self.latest = at;
         if !changes.is_empty() {
             self.changes_len += changes.len();
-            self.entries.push_back(Arc::new(Entry { at, changes }));
+            self.entries.push_back(Arc::new(Entry {
+                at,
+                len: changes.len(),
+                changes: PackedChanges::new(&changes),
+            }));
         }
         while self.changes_len > CHANGES_MAX
             && let Some(oldest) = self.entries.pop_front()
         {
-            self.changes_len -= oldest.changes.len();
+            self.changes_len -= oldest.len;
             self.horizon = oldest.at;
         }
         self.updates.send_replace(());
