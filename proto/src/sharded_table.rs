@@ -11,8 +11,10 @@ const SHARDS: usize = 256;
 /// The position of the eight hash bits that select the shard. A shard itself uses the lowest and the highest bits.
 const SHARD_SHIFT: u32 = 40;
 
+/// Inserting many entries shard by shard avoids cache misses.
 #[inline]
-fn shard_of(hash: u64) -> usize {
+#[must_use]
+pub fn shard_of(hash: u64) -> usize {
     (hash >> SHARD_SHIFT).to_le_bytes()[0].into()
 }
 
