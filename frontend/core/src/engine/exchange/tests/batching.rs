@@ -7,7 +7,7 @@ use super::{Fixture, Msg};
 use crate::engine::Limits;
 use leasehold_proto::host::Access;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::ToStore;
+use leasehold_proto::session::{StoreEvent, ToStore};
 use std::time::Duration;
 
 fn fixture(commit_wait_ms: u32, updates_per_batch_max: usize) -> Fixture {
@@ -99,6 +99,20 @@ fn updates_are_flushed_when_partner_may_take_over() {
         assert_eq!(batch_sizes(&fx), before);
         fx.liveness("fe-b", true);
         assert_eq!(batch_sizes(&fx)[before.len()..], [flushed]);
+    }
+}
+
+#[test]
+fn a_draining_frontend_reports_renewals_without_delay() {
+    let mut fx = fixture(0, 1024);
+    let address = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    fx.liveness("fe-b", false);
+    fx.event(StoreEvent::Draining { on: true });
+    for _ in 0..8 {
+        fx.wait(1);
+        fx.commit();
+        fx.send(Msg::renew().na(1, &[&address])).expect("a Reply");
+        assert_eq!(batch_sizes(&fx), [1]);
     }
 }
 

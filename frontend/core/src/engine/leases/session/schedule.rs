@@ -115,7 +115,8 @@ impl Session {
         if batches.is_urgent || queued.updates >= limits.updates_per_batch_max {
             return Duration::ZERO;
         }
-        if queued.is_awaited {
+        // A drain completes only when nothing is unreported.
+        if queued.is_awaited || self.is_draining {
             // One batch after the next response is faster than many small ones before it.
             return if batches.in_flight.is_empty() {
                 Duration::ZERO
