@@ -4,7 +4,7 @@ use crate::lease::extra::{LeaseExtra, RelayData};
 use crate::types::{BindingKey, Duid, Iaid, LinkId, Prefix};
 use crate::v1;
 use prost::Message;
-use prost::encoding::{WireType, decode_varint};
+use prost::encoding::WireType;
 use std::net::Ipv6Addr;
 
 #[inline]
@@ -47,12 +47,14 @@ impl Writer<'_> {
         let start = self.0.len();
         write(self);
         let end = self.0.len();
+        if let Ok(len @ ..0x80) = u8::try_from(end - start) {
+            self.0[start - 1] = len;
+            return;
+        }
         self.varint((end - start) as u64);
         let extra_len = self.0.len() - end - 1;
         self.0[start - 1] = self.0.remove(end);
-        if extra_len > 0 {
-            self.0[start..].rotate_right(extra_len);
-        }
+        self.0[start..].rotate_right(extra_len);
     }
 
     pub(crate) fn prefix(&mut self, field: u8, prefix: Prefix) {
@@ -101,28 +103,40 @@ fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
 }
 
 impl<'a> Reader<'a> {
-    /// If `field` is next, returns the varint after its key and the remaining input.
-    #[inline]
+    /// If `field` is next, returns the varint after its key and the remaining input. Inlining makes the key a
+    /// constant, and lets the processor predict each field's length separately.
+    #[inline(always)]
     fn peek(&self, field: u8, kind: WireType) -> Option<(u64, &'a [u8])> {
         // Fields from 16 on have a two-byte key.
         let first = key(field, kind).to_le_bytes()[0];
-        let mut rest = if field < 16 {
+        let rest = if field < 16 {
             self.0.strip_prefix(&[first])
         } else {
             self.0.strip_prefix(&[first | 0x80, field >> 4])
         }?;
-        Some((decode_varint(&mut rest).ok()?, rest))
+        let mut value = 0;
+        for (at, &byte) in rest.iter().enumerate() {
+            // The tenth byte holds only the highest bit.
+            if at == 9 && byte > 1 {
+                break;
+            }
+            value |= u64::from(byte & 0x7f) << (7 * at);
+            if byte < 0x80 {
+                return Some((value, &rest[at + 1..]));
+            }
+        }
+        None
     }
 
     /// Returns 0 if the field is absent, or `None` if the value does not fit in `N`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn number<N: TryFrom<u64>>(&mut self, field: u8) -> Option<N> {
         let (value, rest) = self.peek(field, WireType::Varint).unwrap_or((0, self.0));
         self.0 = rest;
         value.try_into().ok()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn bytes(&mut self, field: u8) -> Option<&'a [u8]> {
         let (len, rest) = self.peek(field, WireType::LengthDelimited)?;
         let (bytes, rest) = rest.split_at_checked(len.try_into().ok()?)?;
