@@ -41,6 +41,8 @@ pub(crate) struct Inner<R: Replicated> {
     pub(crate) leader_seen: AtomicBool,
     /// Whether contact with the leader has timed out.
     pub(crate) leader_lost: AtomicBool,
+    /// Each watcher holds a clone.
+    pub(crate) watchers: Arc<()>,
     /// Reported to the leader.
     pub(crate) process: ArcSwap<v1::ProcessInfo>,
     /// Name of the last node that joined automatically under this leader.

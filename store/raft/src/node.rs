@@ -101,6 +101,7 @@ impl<R: Replicated> RaftNode<R> {
             slots: Slots::default(),
             leader_seen: AtomicBool::new(false),
             leader_lost: AtomicBool::new(false),
+            watchers: Arc::default(),
             process: ArcSwap::default(),
             successor: watch::Sender::new(None),
             joined: watch::Sender::new(String::new()),
@@ -222,6 +223,12 @@ impl<R: Replicated> RaftNode<R> {
     #[must_use]
     pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
         self.inner.metrics.clone()
+    }
+
+    /// Until the result is dropped, the leader announces each commit to this node immediately, even under steady load.
+    #[must_use]
+    pub fn register_watcher(&self) -> Arc<()> {
+        Arc::clone(&self.inner.watchers)
     }
 
     /// Names of the members that may not support this binary's newest payload format, because they run an older

@@ -170,6 +170,7 @@ fn append_response<R: Replicated>(
         format: R::FORMAT,
         process,
         last,
+        is_watched: Arc::strong_count(&inner.watchers) > 1,
     }
 }
 

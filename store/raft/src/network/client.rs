@@ -5,10 +5,11 @@
 
 use std::collections::BTreeSet;
 use std::future::{Future, ready};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::raft_client::RaftClient;
 use openraft::base::{BoxFuture, BoxStream};
@@ -161,6 +162,7 @@ impl RaftNetworkV2<Types> for Peer {
         let shared = Arc::clone(&self.channels.inner);
         let too_slow = shared.peers.too_slow.subscribe();
         let mut commits = CommitNotifications::default();
+        let is_watched = Arc::clone(&commits.is_watched);
         let input =
             input.filter(move |request| ready(!request.entries.is_empty() || commits.admit(Instant::now())));
         let input = input.inspect(move |request| {
@@ -178,7 +180,8 @@ impl RaftNetworkV2<Types> for Peer {
                 Err(error) => Err(error),
             };
             let responses = match opened {
-                Ok(responses) => responses,
+                Ok(responses) => responses
+                    .inspect_ok(move |response| is_watched.store(response.is_watched, Ordering::Relaxed)),
                 Err(error) => {
                     tokio::time::sleep(OPEN_RETRY_DELAY).await;
                     return Err(self.unreachable(&error).into());
