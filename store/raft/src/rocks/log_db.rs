@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold_proto::v1::RaftDiskIdentity;
 use prost::Message;
-use rocksdb::{Cache, DB, WriteBatch, WriteOptions};
+use rocksdb::{Cache, DB, DBCompressionType, WriteBatch, WriteOptions};
 
 use super::error::DiskError;
 use super::format::{self, META};
@@ -78,7 +78,8 @@ impl LogDb {
         let db = format::open(
             path,
             "log",
-            (ENTRIES, |_| ()),
+            // Most entries are purged without ever being read.
+            (ENTRIES, |column| column.set_compression_type(DBCompressionType::None)),
             limits.log_buffer_bytes,
             &cache,
             options::RECYCLED_LOGS,
