@@ -44,6 +44,6 @@ pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::versions::SOURCE_BYTES_MAX;
 pub use tables::{
-    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable, NameCounts,
-    SharedLease, ZoneQueues, lease_of_row,
+    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable, LeaseCopies,
+    NameCounts, SharedLease, ZoneQueues, lease_of_row,
 };

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LinkId, Prefix};
-use leasehold_store_core::machine::HeldChange;
+use leasehold_store_core::machine::{HeldChange, LeaseCopies, SharedLease};
 
 use super::selection::{Key, Selection, keys_of, link_address_of};
 use crate::replica::recent::EntryStamp;
@@ -27,7 +27,7 @@ pub(super) fn client_of(lease: &Lease) -> (LinkId, &[u8]) {
 pub(super) struct Index {
     /// `None` until the index is built.
     at: Option<EntryStamp>,
-    leases: BTreeMap<Prefix, Arc<Lease>>,
+    leases: LeaseCopies,
     by_key: BTreeSet<(u64, Prefix)>,
     /// The number of leases by link-address and link.
     relayed: BTreeMap<(Prefix, LinkId), usize>,
@@ -52,11 +52,14 @@ impl Index {
         } else {
             let all = replica.machine.all_held();
             drop(replica);
-            let all: Vec<_> = all.into_iter().map(|lease| lease.unpack()).collect();
-            self.by_key = all.iter().flat_map(|lease| self.entries_of(lease)).collect();
-            self.relayed.clear();
-            all.iter().for_each(|lease| self.count_relayed(lease, 1));
-            self.leases = all.into_iter().map(|lease| (lease.prefix, lease)).collect();
+            *self = Self::default();
+            let mut entries = Vec::new();
+            for lease in all.into_iter().map(|lease| lease.unpack()) {
+                entries.extend(self.entries_of(&lease));
+                self.count_relayed(&lease, 1);
+                self.leases.insert(&lease);
+            }
+            self.by_key = entries.into_iter().collect();
         }
         *self.at.insert(latest)
     }
@@ -84,7 +87,7 @@ impl Index {
     }
 
     fn apply(&mut self, HeldChange { old, new }: &HeldChange) {
-        if let Some(old) = old.as_ref().and_then(|old| self.leases.remove(&old.prefix)) {
+        if let Some(old) = old.as_ref().and_then(|old| self.leases.remove(old.prefix)) {
             self.count_relayed(&old, -1);
             for entry in self.entries_of(&old) {
                 self.by_key.remove(&entry);
@@ -93,29 +96,30 @@ impl Index {
         if let Some(new) = new {
             self.count_relayed(new, 1);
             self.by_key.extend(self.entries_of(new));
-            self.leases.insert(new.prefix, Arc::clone(new));
+            self.leases.insert(new);
         }
     }
 
     /// Returns the selected leases, unordered. A query by address returns all of that client's leases on the link.
-    pub(super) fn find(&self, selection: &Selection) -> Vec<Arc<Lease>> {
+    pub(super) fn find(&self, selection: &Selection) -> Vec<SharedLease> {
         if let Some(address) = selection.address {
-            let covering =
-                self.leases.range(..=address).next_back().filter(|(_, lease)| selection.matches(lease));
+            let covering = self
+                .leases
+                .range(..=address)
+                .next_back()
+                .map(|lease| lease.unpack())
+                .filter(|lease| selection.matches(lease));
             return covering
-                .map(|(_, lease)| self.find(&selection.for_client(&lease.binding)))
+                .map(|lease| self.find(&selection.for_client(&lease.binding)))
                 .unwrap_or_default();
         }
-        let selected = |lease: &&Arc<Lease>| selection.matches(lease);
+        let selected = |lease: &SharedLease| selection.matches(&lease.unpack());
         match (selection.key(), &selection.links) {
-            (Some(key), _) => self.with_key(key).filter(selected).cloned().collect(),
-            (None, Some(links)) => links
-                .iter()
-                .flat_map(|link| self.with_key(Key::Link(*link)))
-                .filter(selected)
-                .cloned()
-                .collect(),
-            (None, None) => self.leases.values().filter(selected).cloned().collect(),
+            (Some(key), _) => self.with_key(key).filter(selected).collect(),
+            (None, Some(links)) => {
+                links.iter().flat_map(|link| self.with_key(Key::Link(*link))).filter(selected).collect()
+            }
+            (None, None) => self.leases.range(..).filter(selected).collect(),
         }
     }
 
@@ -133,20 +137,20 @@ impl Index {
         // If an address changes hands, report the end of the old lease first.
         clients.sort_by_key(|changes| !changes.iter().any(|(_, ended)| *ended));
         let complete = |changes: &[Change]| {
-            let mut current = self.find(&selection.for_client(&changes[0].0.binding));
-            current.retain(|lease| {
+            let current = self.find(&selection.for_client(&changes[0].0.binding));
+            let current = current.iter().map(SharedLease::unpack).filter(|lease| {
                 now < lease.valid_until && (selection.address.is_some() || selection.matches(lease))
             });
-            let all = current.into_iter().map(|lease| (lease, false)).chain(changes.iter().cloned());
+            let all = current.map(|lease| (lease, false)).chain(changes.iter().cloned());
             // The last item for each address wins.
             all.map(|change| (change.0.prefix, change)).collect::<BTreeMap<_, _>>().into_values()
         };
         clients.into_iter().flat_map(complete).collect()
     }
 
-    fn with_key(&self, key: Key<'_>) -> impl Iterator<Item = &Arc<Lease>> {
+    fn with_key(&self, key: Key<'_>) -> impl Iterator<Item = SharedLease> {
         let hash = self.hasher.hash_one(key);
         let found = self.by_key.range(..=(hash, Prefix::address(u128::MAX))).rev();
-        found.take_while(move |(other, _)| *other == hash).filter_map(|(_, prefix)| self.leases.get(prefix))
+        found.take_while(move |(other, _)| *other == hash).filter_map(|(_, prefix)| self.leases.get(*prefix))
     }
 }

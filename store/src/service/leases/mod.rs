@@ -29,7 +29,7 @@ use crate::replica::{Replica, lock};
 use index::{Change, Index, client_of};
 use selection::{Selection, chunk, no_link, to_wire};
 
-/// Limits on concurrent queries and watches. A query holds eight bytes per lease.
+/// Limits on concurrent queries and watches. A query holds 16 bytes per lease.
 const QUERIES_MAX: usize = 256;
 const WATCHES_MAX: usize = 4096;
 /// A query chunk ends at the first client boundary after this many leases.
@@ -87,21 +87,22 @@ impl LeasesService {
                 return Err(no_link(address));
             }
             let mut leases = index.find(&selection);
-            leases.sort_unstable_by(|one, other| {
-                (&one.binding, one.prefix).cmp(&(&other.binding, other.prefix))
-            });
+            leases.sort_by_cached_key(|lease| (lease.unpack().binding.clone(), lease.prefix()));
             Ok(leases)
         };
         let (at, leases) = self.with_index(find).await?;
         let network = lock(self.node.replica()).machine.network().cloned();
-        let mut next = Vec::new();
-        for client in leases?.chunk_by(|one, other| client_of(one) == client_of(other)) {
+        let (mut next, mut previous) = (Vec::new(), None::<Arc<_>>);
+        for lease in leases? {
+            let lease = lease.unpack();
             if next.len() >= CHUNK_LEASES
+                && previous.as_deref().map(client_of) != Some(client_of(&lease))
                 && !send(chunks, Ok(chunk(at, std::mem::take(&mut next), true))).await
             {
                 return Err(Status::deadline_exceeded("the client did not read the response"));
             }
-            next.extend(client.iter().map(|lease| to_wire(lease, false, network.as_deref(), at.time)));
+            next.push(to_wire(&lease, false, network.as_deref(), at.time));
+            previous = Some(lease);
         }
         send(chunks, Ok(chunk(at, next, true)))
             .await
@@ -146,6 +147,7 @@ impl LeasesService {
         if selection.relayed_under.is_some() {
             (_, selection) = self.with_index(|index| index.resolve_links(selection)).await?;
         }
+        let _watcher = self.node.register_watcher();
         let (mut sent_secs, mut sent_at) = (None, Instant::now());
         loop {
             updates.mark_unchanged();

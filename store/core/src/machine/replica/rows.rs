@@ -220,7 +220,7 @@ impl Machine {
 
     /// Rebuilds all derived state after a restart or restore.
     pub(super) fn rebuild_indexes(&mut self) {
-        self.leases.recount(&self.pools);
+        self.leases.rebuild_indexes(&self.pools);
         cleanup::find_unsettled(&mut self.sessions, &mut self.pools);
         self.rebuild_timers();
     }

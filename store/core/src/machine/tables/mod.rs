@@ -27,6 +27,7 @@ pub use data_loss::DataLoss;
 pub use hooks::{Hook, HookEvent, HookTable};
 pub use journal::EVENTS_MAX;
 pub use leases::conflict::{Conflict, ConflictKind};
+pub use leases::copies::LeaseCopies;
 pub use leases::slab::SharedLease;
 pub use names::{NameCounts, ZoneQueues};
 pub use row_key::lease_of_row;

@@ -8,7 +8,18 @@ use leasehold_proto::types::Prefix;
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 
-const LEAF_LEN: usize = if cfg!(test) { 4 } else { 128 };
+const LEAF_LEN: usize = if cfg!(test) { 6 } else { 128 };
+
+/// Entries per cache line.
+const LINE_LEN: usize = if cfg!(test) { 2 } else { 8 };
+
+/// Ordered like a [`Prefix`], but aligned, which makes comparisons faster.
+type Key = (u64, u64, u8);
+
+#[expect(clippy::cast_possible_truncation, reason = "both halves are kept")]
+fn key_of(prefix: Prefix) -> Key {
+    ((prefix.bits() >> 64) as u64, prefix.bits() as u64, prefix.len_bits())
+}
 
 #[derive(Debug, Default)]
 struct Leaf {
@@ -28,12 +39,21 @@ impl Leaf {
     #[inline]
     fn search(&self, prefix: Prefix, records: &Slab) -> Result<usize, usize> {
         let key = self.abbreviate(prefix);
-        self.entries
-            .binary_search_by(|(other, id)| other.cmp(&key).then_with(|| records[*id].prefix.cmp(&prefix)))
+        // Unlike those of a binary search, these reads do not wait for each other's cache misses.
+        let lines = self.entries.chunks_exact(LINE_LEN).filter(|line| line[LINE_LEN - 1].0 < key).count();
+        let lower = self.entries[lines * LINE_LEN..].iter().take_while(|(other, _)| *other < key).count();
+        let from = lines * LINE_LEN + lower;
+        let equal = self.entries[from..].iter().take_while(|(other, _)| *other == key).count();
+        let found =
+            self.entries[from..from + equal].binary_search_by_key(&prefix, |(_, id)| records[*id].prefix);
+        found.map(|at| from + at).map_err(|at| from + at)
     }
 
-    /// Chooses the bits that best distinguish the entries, leaving room for later ones on both sides.
+    /// If entries tie, chooses the bits that best distinguish them, leaving room for later ones on both sides.
     fn rescale(&mut self, records: &Slab) {
+        if self.entries.is_sorted_by(|(one, _), (next, _)| one < next) {
+            return;
+        }
         let [(_, first), .., (_, last)] = self.entries[..] else { return };
         let first = records[first].prefix.bits();
         let span = records[last].prefix.bits() - first;
@@ -47,13 +67,13 @@ impl Leaf {
 
 #[derive(Debug, Default)]
 pub(super) struct AddressIndex {
-    /// Each leaf has the leases from its key up to the next leaf's. Only the first key can be `None`.
-    leaves: BTreeMap<Option<Prefix>, Leaf>,
+    /// Each leaf has the leases from its key up to the next leaf's.
+    leaves: BTreeMap<Key, Leaf>,
 }
 
 impl AddressIndex {
-    fn leaf_of(&self, prefix: Prefix) -> Option<(&Option<Prefix>, &Leaf)> {
-        self.leaves.range(..=Some(prefix)).next_back()
+    fn leaf_of(&self, prefix: Prefix) -> Option<(&Key, &Leaf)> {
+        self.leaves.range(..=key_of(prefix)).next_back()
     }
 
     pub(super) fn get(&self, prefix: Prefix, records: &Slab) -> Option<RecordId> {
@@ -74,11 +94,11 @@ impl AddressIndex {
         let leaf = if is_last {
             self.leaves.iter_mut().next_back()
         } else {
-            self.leaves.range_mut(..=Some(prefix)).next_back()
+            self.leaves.range_mut(..=key_of(prefix)).next_back()
         };
         let leaf = match leaf {
             Some((_, leaf)) => leaf,
-            None => self.leaves.entry(None).or_default(),
+            None => self.leaves.entry(Key::default()).or_default(),
         };
         let (Ok(at) | Err(at)) = if is_last { Err(leaf.entries.len()) } else { leaf.search(prefix, records) };
         leaf.entries.insert(at, (leaf.abbreviate(prefix), id));
@@ -89,13 +109,13 @@ impl AddressIndex {
             next.entries.extend(leaf.entries.drain(kept..));
             leaf.rescale(records);
             next.rescale(records);
-            self.leaves.insert(Some(records[next.entries[0].1].prefix), next);
+            self.leaves.insert(key_of(records[next.entries[0].1].prefix), next);
         }
     }
 
     /// Must be called while the record still exists.
     pub(super) fn remove(&mut self, prefix: Prefix, records: &Slab) {
-        let Some((&key, leaf)) = self.leaves.range_mut(..=Some(prefix)).next_back() else { return };
+        let Some((&key, leaf)) = self.leaves.range_mut(..=key_of(prefix)).next_back() else { return };
         let Ok(at) = leaf.search(prefix, records) else { return };
         leaf.entries.remove(at);
         if leaf.entries.is_empty() {
@@ -112,25 +132,25 @@ impl AddressIndex {
     ) -> impl DoubleEndedIterator<Item = RecordId> {
         let (start, end) = (bounds.start_bound().cloned(), bounds.end_bound().cloned());
         let first = match start {
-            Bound::Included(prefix) | Bound::Excluded(prefix) => {
-                self.leaf_of(prefix).and_then(|(key, _)| *key)
-            }
+            Bound::Included(prefix) | Bound::Excluded(prefix) => self.leaf_of(prefix).map(|(key, _)| *key),
             Bound::Unbounded => None,
         };
-        self.leaves.range((Bound::Included(first), end.map(Some))).flat_map(move |(_, leaf)| {
-            let before = |prefix| leaf.search(prefix, records).unwrap_or_else(|at| at);
-            let after = |prefix| leaf.search(prefix, records).map_or_else(|at| at, |at| at + 1);
-            let from = match start {
-                Bound::Included(prefix) => before(prefix),
-                Bound::Excluded(prefix) => after(prefix),
-                Bound::Unbounded => 0,
-            };
-            let to = match end {
-                Bound::Included(prefix) => after(prefix),
-                Bound::Excluded(prefix) => before(prefix),
-                Bound::Unbounded => leaf.entries.len(),
-            };
-            leaf.entries[from..to].iter().map(|(_, id)| *id)
-        })
+        self.leaves.range((Bound::Included(first.unwrap_or_default()), end.map(key_of))).flat_map(
+            move |(_, leaf)| {
+                let before = |prefix| leaf.search(prefix, records).unwrap_or_else(|at| at);
+                let after = |prefix| leaf.search(prefix, records).map_or_else(|at| at, |at| at + 1);
+                let from = match start {
+                    Bound::Included(prefix) => before(prefix),
+                    Bound::Excluded(prefix) => after(prefix),
+                    Bound::Unbounded => 0,
+                };
+                let to = match end {
+                    Bound::Included(prefix) => after(prefix),
+                    Bound::Excluded(prefix) => before(prefix),
+                    Bound::Unbounded => leaf.entries.len(),
+                };
+                leaf.entries[from..to].iter().map(|(_, id)| *id)
+            },
+        )
     }
 }

@@ -9,7 +9,7 @@
 
 use super::slab::RecordId;
 use hashbrown::DefaultHashBuilder;
-use leasehold_proto::sharded_table::ShardedTable;
+use leasehold_proto::sharded_table::{ShardedTable, shard_of};
 use leasehold_proto::types::{BindingKey, Duid, IaKind, LinkId};
 use siphasher::sip::SipHasher13;
 use std::collections::BTreeSet;
@@ -21,6 +21,9 @@ const IN_TABLE_MAX: usize = 4;
 /// The low bits of a hash identify the IA and the rest the client, so a client's leases are adjacent.
 const IA_BITS: u64 = 0xffff;
 
+/// Large enough for a shard to get many entries while it is in the cache, at a cost of 4 MiB.
+const LOAD_BATCH: usize = if cfg!(test) { 16 } else { 1 << 18 };
+
 /// Lookups return false positives and duplicates, in an order that differs between replicas.
 #[derive(Debug, Default)]
 pub(super) struct BindingIndex {
@@ -28,6 +31,8 @@ pub(super) struct BindingIndex {
     table: ShardedTable<(u32, RecordId)>,
     hasher: DefaultHashBuilder,
     overflow: BTreeSet<(u64, RecordId)>,
+    /// The tags and hashes of loaded leases that have yet to be inserted.
+    loaded: Vec<(u32, u64, RecordId)>,
 }
 
 /// Spreads a tag over the bits that the table uses.
@@ -58,7 +63,25 @@ impl BindingIndex {
     /// Adds a lease, which must not be indexed yet.
     pub(super) fn insert(&mut self, binding: &BindingKey, id: RecordId) {
         let hash = hash(binding);
-        let tag = self.tag(hash);
+        self.insert_hashed(self.tag(hash), hash, id);
+    }
+
+    /// Like [`Self::insert`], but avoids most cache misses. Lookups may miss the lease until [`Self::finish_loading`].
+    pub(super) fn load(&mut self, binding: &BindingKey, id: RecordId) {
+        let hash = hash(binding);
+        self.loaded.push((self.tag(hash), hash, id));
+        if self.loaded.len() == LOAD_BATCH {
+            self.finish_loading();
+        }
+    }
+
+    pub(super) fn finish_loading(&mut self) {
+        let mut loaded = std::mem::take(&mut self.loaded);
+        loaded.sort_unstable_by_key(|(tag, ..)| shard_of(table_hash(*tag)));
+        loaded.into_iter().for_each(|(tag, hash, id)| self.insert_hashed(tag, hash, id));
+    }
+
+    fn insert_hashed(&mut self, tag: u32, hash: u64, id: RecordId) {
         if self.in_table(tag).count() >= IN_TABLE_MAX {
             self.overflow.insert((hash, id));
         } else {
@@ -67,6 +90,7 @@ impl BindingIndex {
     }
 
     pub(super) fn remove(&mut self, binding: &BindingKey, id: RecordId) {
+        self.finish_loading();
         let hash = hash(binding);
         if self.table.remove(table_hash(self.tag(hash)), |(_, other)| *other == id).is_none() {
             self.overflow.remove(&(hash, id));

@@ -103,7 +103,6 @@ impl LeaseMap {
     fn find(&mut self, prefix: Prefix) -> Option<Found> {
         match self.selected.take() {
             Some((selected, found)) if selected == prefix => found,
-            _ if self.by_address.is_past_end(prefix, &self.records) => None,
             _ => self.by_address.get(prefix, &self.records).map(|id| (id, self.records[id].unpack())),
         }
     }
@@ -128,6 +127,23 @@ impl LeaseMap {
             id
         };
         self.deadlines.set(id, lease.prefix, deadline);
+    }
+
+    /// Inserts or replaces a record without a timer, fastest in address order. Lookups by binding may miss it until
+    /// [`LeaseMap::finish_loading`].
+    pub(crate) fn load(&mut self, lease: &Lease) {
+        if !self.by_address.is_past_end(lease.prefix, &self.records) {
+            return self.put(lease, ClusterTime::NEVER);
+        }
+        self.selected = None;
+        let extra = lease.extra.as_ref().map(|extra| self.packer.pack(extra));
+        let id = self.records.insert(PackedLease::new(lease, extra));
+        self.by_address.insert(id, &self.records);
+        self.by_binding.load(&lease.binding, id);
+    }
+
+    pub(super) fn finish_loading(&mut self) {
+        self.by_binding.finish_loading();
     }
 
     pub(super) fn remove(&mut self, prefix: Prefix) -> Option<Arc<Lease>> {

@@ -7,6 +7,7 @@
 mod addresses;
 mod bindings;
 pub(crate) mod conflict;
+pub(crate) mod copies;
 mod deadlines;
 mod map;
 mod packed;
@@ -33,7 +34,8 @@ use std::sync::Arc;
 /// Self-assigned addresses (RFC 9686), by address.
 pub(crate) type RegistrationTable = Records<u128, Arc<Registration>>;
 
-/// All lease records. Dereferences to their map, through which other modules can read records and set timers.
+/// All lease records. Dereferences to their map, through which other modules can read and load records, and set
+/// timers.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTable {
     records: LeaseMap,
@@ -210,12 +212,6 @@ impl LeaseTable {
         self.acked_until_max
     }
 
-    /// Loads a record from its row, without a timer. Must be followed by [`LeaseTable::recount`] and
-    /// [`LeaseTable::rebuild_queues`].
-    pub(crate) fn load(&mut self, lease: &Lease) {
-        self.records.put(lease, ClusterTime::NEVER);
-    }
-
     pub(crate) fn load_acked_until_max(&mut self, acked_until_max: ClusterTime) {
         self.acked_until_max = acked_until_max;
     }
@@ -242,10 +238,18 @@ impl LeaseTable {
         self.counts.unconfirmed_active
     }
 
-    pub(crate) fn recount(&mut self, pools: &PoolTable) {
+    /// Completes the binding index and the counts after records have been loaded.
+    pub(crate) fn rebuild_indexes(&mut self, pools: &PoolTable) {
+        self.records.finish_loading();
         self.counts = LeaseCounts::default();
         for record in self.records.range(..) {
-            self.counts.count(&record.without_extra(), pools, true);
+            let &PackedLease { prefix, pool, state, confirmation, .. } = record;
+            // Most records need not be unpacked.
+            if state == LeaseState::Active && confirmation.is_confirmed() {
+                self.counts.count_in_pool(prefix, pool, state, pools, true);
+            } else {
+                self.counts.count(&record.without_extra(), pools, true);
+            }
         }
     }
 
@@ -324,7 +328,7 @@ impl LeaseTable {
 
 impl LeaseCounts {
     fn count(&mut self, lease: &Lease, pools: &PoolTable, added: bool) {
-        let change = |count: &mut u64| *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        let change = |count: &mut u64| adjust(count, added);
         if lease.state == LeaseState::Free {
             change(self.free_on_link.entry(lease.binding.link).or_default());
             let key = (lease.pool, lease.state_since, lease.prefix);
@@ -344,12 +348,27 @@ impl LeaseCounts {
                 change(&mut self.unconfirmed_active);
             }
         }
-        let pool_counts = self.by_pool.entry(lease.pool).or_default();
-        if let Some(count) = pool_counts.by_state.get_mut(lease.state as usize) {
-            change(count);
+        self.count_in_pool(lease.prefix, lease.pool, lease.state, pools, added);
+    }
+
+    fn count_in_pool(
+        &mut self,
+        prefix: Prefix,
+        pool: PoolId,
+        state: LeaseState,
+        pools: &PoolTable,
+        added: bool,
+    ) {
+        let pool_counts = self.by_pool.entry(pool).or_default();
+        if let Some(count) = pool_counts.by_state.get_mut(state as usize) {
+            adjust(count, added);
         }
-        if pools.get(&lease.pool).is_some_and(|p| p.retired.is_none() && !p.offers(lease.prefix)) {
-            change(&mut pool_counts.past_end);
+        if pools.get(&pool).is_some_and(|p| p.retired.is_none() && !p.offers(prefix)) {
+            adjust(&mut pool_counts.past_end, added);
         }
     }
+}
+
+fn adjust(count: &mut u64, added: bool) {
+    *count = if added { *count + 1 } else { count.saturating_sub(1) };
 }

@@ -1,5 +1,6 @@
-//! Compares [`LeaseMap`] with a plain map.
+//! Compares [`LeaseMap`] and [`LeaseCopies`] with a plain map.
 
+use super::copies::LeaseCopies;
 use super::map::LeaseMap;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime};
@@ -69,8 +70,14 @@ impl Random {
 fn agrees_with_a_plain_map() {
     let (mut random, mut map) = (Random(1), LeaseMap::default());
     let mut model = BTreeMap::<Prefix, (Arc<Lease>, ClusterTime)>::new();
-    let mut shared = Vec::new();
-    for step in 0..4000 {
+    let (mut shared, mut copies) = (Vec::new(), LeaseCopies::default());
+    for step in 0..2400 {
+        if step % 700 == 0 {
+            map = LeaseMap::default();
+            model.values().for_each(|(lease, _)| map.load(lease));
+            map.finish_loading();
+            map.schedule_all(model.values().map(|(_, deadline)| *deadline).collect());
+        }
         let (lease, other) = (Arc::new(random.lease()), random.prefix());
         let (prefix, binding) = (lease.prefix, &lease.binding);
         let now = ClusterTime::from_millis(random.next() % 40);
@@ -79,13 +86,16 @@ fn agrees_with_a_plain_map() {
         assert_eq!(map.get_for_update(selected).as_ref(), model.get(&selected).map(|(lease, _)| lease));
         // The map fills and empties in turn.
         if random.next() % 16 < [2, 15][step / 800 % 2] {
+            assert_eq!(copies.remove(prefix), map.get(&prefix));
             assert_eq!(map.remove(prefix), model.remove(&prefix).map(|(lease, _)| lease));
         } else {
+            copies.insert(&lease);
             map.put(&lease, deadline);
             model.insert(prefix, (Arc::clone(&lease), deadline));
             shared.push((map.share(prefix..=prefix, |_| true).next().unwrap(), Arc::clone(&lease)));
         }
         assert_eq!(map.get_for_update(prefix).as_ref(), model.get(&prefix).map(|(lease, _)| lease));
+        assert_eq!(copies.get(other).map(|lease| lease.unpack()), map.get(&other));
         assert_eq!(map.len(), model.len());
         assert!(step % 100 != 0 || map.is_consistent());
 
