@@ -35,7 +35,7 @@ type ChangedRow<'r> = (&'r [u8], Option<&'r [u8]>);
 pub struct StateDb {
     db: DB,
     path: PathBuf,
-    file_options: Options,
+    file_options: Box<Options>,
     batch_bytes: usize,
 }
 
@@ -66,7 +66,7 @@ impl StateDb {
         Ok(Self {
             db: open(&cache)?,
             path: path.to_owned(),
-            file_options: options::column(limits.state_buffer_bytes, &cache),
+            file_options: Box::new(options::column(limits.state_buffer_bytes, &cache)),
             batch_bytes: limits.state_buffer_bytes / 2,
         })
     }
