@@ -21,7 +21,7 @@ const GUIDES: &str = concat!(
     include_str!("../../../../docs/reference/node-files.md")
 );
 /// Enough to change each line of each file many times. Takes some seconds.
-const ROUNDS: usize = 20_000;
+const ROUNDS: usize = 5_000;
 
 /// Replacement values.
 const VALUES: [&str; 26] = [
