@@ -141,10 +141,9 @@ pub fn program(name: &str) -> Result<Program> {
 /// The cache: `test-programs` in cargo's target directory.
 fn cache_dir() -> Result<PathBuf> {
     let test = std::env::current_exe().context("cannot locate the test binary")?;
-    let target = test
-        .ancestors()
-        .nth(3)
-        .with_context(|| format!("{} is not three levels below a cargo target directory", test.display()))?;
+    // Tests are in the profile's `deps`, whereas the benchmark is directly in the profile's directory.
+    let target = test.ancestors().filter(|dir| !dir.ends_with("deps")).nth(2);
+    let target = target.with_context(|| format!("{} is not in a cargo target directory", test.display()))?;
     Ok(target.join("test-programs"))
 }
 
