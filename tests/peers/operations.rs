@@ -17,15 +17,19 @@ use crate::usage;
 /// Exchanges per second during an operation.
 const RATE: f64 = 2000.0;
 /// More updates than the leader keeps in its log.
-const BEYOND_LOG: u32 = 1_500_000;
+const BEYOND_LOG: u32 = 2_500_000;
+/// Enough that a frontend rarely merges two renewals of one lease into one update.
+const RENEWING_CLIENTS: u32 = 100_000;
 
+/// `seed` selects clients that already have leases, so that the store does not grow.
 pub(crate) fn measure(
     generator: &Generator<'_>,
     cluster: &mut Deployment<'_>,
+    seed: u64,
     record: &mut impl FnMut(&str, f64),
 ) -> Result<()> {
     let [node, _] = followers(cluster)?;
-    let mut under_load = |name: &str, seed, operation: &mut dyn FnMut() -> Result<f64>| {
+    let mut under_load = |name: &str, operation: &mut dyn FnMut() -> Result<f64>| {
         let run = generator.start(Plan {
             rate_per_sec: Some(RATE),
             in_flight: None,
@@ -38,19 +42,19 @@ pub(crate) fn measure(
         record(&format!("scale.{name}_wait_ms"), Duration::from_millis(longest).as_secs_f64() * 1e3);
         Ok(())
     };
-    under_load("backup", 7, &mut || time_admin(cluster, &["backup", "site.backup"]))?;
-    under_load("replacement", 8, &mut || replace(generator, cluster, node))?;
+    under_load("backup", &mut || time_admin(cluster, &["backup", "site.backup"]))?;
+    under_load("replacement", &mut || replace(generator, cluster, node))?;
     record(
         "scale.backup_mib",
         f64::from(u32::try_from(fs::metadata(cluster.dir().join("site.backup"))?.len() >> 20)?),
     );
-    record("scale.snapshot_peak", snapshot_peak(generator, cluster, node)?);
+    record("scale.snapshot_peak", snapshot_peak(generator, cluster, node, seed)?);
     Ok(())
 }
 
-/// New clients that then renew continuously.
+/// Clients that renew continuously.
 fn renewing(generator: &Generator<'_>, seed: u64) -> Plan {
-    let mut plan = generator.plan(20_000, seed);
+    let mut plan = generator.plan(RENEWING_CLIENTS, seed);
     plan.behaviour.renew_after = Some(Duration::ZERO);
     plan
 }
@@ -68,13 +72,18 @@ fn replace(generator: &Generator<'_>, cluster: &mut Deployment<'_>, node: Node) 
 }
 
 /// Pauses a node until it needs a snapshot. Returns its peak memory while it catches up, relative to that before.
-fn snapshot_peak(generator: &Generator<'_>, cluster: &mut Deployment<'_>, node: Node) -> Result<f64> {
+fn snapshot_peak(
+    generator: &Generator<'_>,
+    cluster: &mut Deployment<'_>,
+    node: Node,
+    seed: u64,
+) -> Result<f64> {
     let pid = cluster.process(node)?.pid();
     let memory = |key| usage::status(pid, key).map(f64::from).context("the node has exited");
     let state_name = Deployment::data_dir(generator.lab, node)?.join("state.current");
     let (before, old_state) = (memory("VmRSS:")?, fs::read(&state_name)?);
     cluster.signal(node, Signal::SIGSTOP)?;
-    generator.run_until(renewing(generator, 8), BEYOND_LOG)?;
+    generator.run_until(renewing(generator, seed), BEYOND_LOG)?;
     // Resets the recorded peak.
     fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
     cluster.signal(node, Signal::SIGCONT)?;

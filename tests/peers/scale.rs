@@ -64,7 +64,7 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
         "scale.committed_per_second",
         backlog_commit_rate(&generator, cluster, BACKLOG.min(options.leases))?,
     );
-    operations::measure(&generator, cluster, &mut record)
+    operations::measure(&generator, cluster, FILL_SEED, &mut record)
 }
 
 /// The deployment's own timeout is too short for many millions of leases.
