@@ -39,7 +39,8 @@ fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result
 
     let (with, without) = (cluster.process(with)?.pid(), cluster.process(without)?.pid());
     let cpu = || anyhow::Ok((cpu_time(with)?.used, cpu_time(without)?.used));
-    for (metric, relay) in [("history.new", 0), ("history.renewed", 0), ("history.moved", 1)] {
+    // The history skips a renewal that follows the last one within minutes, unless it comes through another relay.
+    for (metric, relay) in [("history.new", 0), ("history.renewed", 1)] {
         let mut plan = generator.plan(CLIENTS, 2);
         if let Target::Relay { link_address, .. } = &mut plan.target {
             *link_address = (link_address.to_bits() + relay).into();

@@ -108,7 +108,7 @@ fn crash_table(metrics: &Metrics) -> Option<String> {
 }
 
 fn scale_table(metrics: &Metrics) -> Option<String> {
-    const ROWS: [(&str, &str); 17] = [
+    const ROWS: [(&str, &str); 16] = [
         ("leases", "scale.leases"),
         ("assigned per second", "scale.fill_per_second"),
         ("memory of the frontend, MiB", "scale.frontend_mib"),
@@ -125,14 +125,14 @@ fn scale_table(metrics: &Metrics) -> Option<String> {
         ("a million hosts: frontend, MiB", "hosts.frontend_mib"),
         ("a million hosts: store node, MiB", "hosts.store_mib"),
         ("CPU per new lease with the history, × without", "history.new"),
-        ("the same per renewal through another relay", "history.moved"),
     ];
-    let names = metrics.contestants_with("scale.leases");
+    let rows = ROWS.into_iter().filter(|(_, metric)| !metrics.contestants_with(metric).is_empty());
+    let names = metrics.contestants_with(rows.clone().next()?.1);
     let row = |(what, metric): (&str, &str)| {
         [what.to_owned()]
             .into_iter()
             .chain(names.iter().map(|name| format_number(metrics.median(name, metric))))
             .collect()
     };
-    table(&[&["at scale"], &names[..]].concat(), ROWS.into_iter().filter(|_| !names.is_empty()).map(row))
+    table(&[&["at scale"], &names[..]].concat(), rows.map(row))
 }
