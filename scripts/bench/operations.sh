@@ -89,7 +89,8 @@ backup() {
     kill -9 "${pid[1]}" "${pid[2]}" "${pid[3]}" "${pid[frontend]}"
     wait 2>/dev/null
     rm -r machines/*/own
-    for number in 1 2 3; do start "$number" --restore site.backup; done
+    # The backup has every lease. Without a surviving frontend, the store would otherwise wait for days (R11).
+    for number in 1 2 3; do start "$number" --restore site.backup --without-waiting; done
     start_frontend
     echo "restored, until the frontend serves: $(seconds await status '.incarnation == 2 and .relationships[0].primary_live') s"
     load --link-address 2001:db8:1::1 --seed 1 --clients 10000 --ia both | jq -r '"\(.clients_bound) of 10000 known clients are served"'
