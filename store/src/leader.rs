@@ -26,7 +26,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use crate::bootstrap::{BootstrapError, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
-use crate::proposal::{AdminCommand, EntrySize};
+use crate::proposal::{AdminCommand, EntrySize, can_wait};
 use crate::replica::{Replica, STATES_INTERVAL, SharedReplica, lock};
 
 /// Maximum number of entries in flight.
@@ -34,6 +34,9 @@ const IN_FLIGHT_MAX: usize = 4;
 /// How long after an entry timers wait for the next one, before they get an entry of their own. A frontend with
 /// steady traffic reports more often.
 const TIMER_PAUSE: Duration = Duration::from_millis(80);
+/// With more than two frontends, how long after an entry their batches wait for each other. An entry costs every node a
+/// sync, and this keeps their rate at that of a pair.
+const MERGE_PAUSE: Duration = Duration::from_millis(25);
 /// Minimum interval between entries that only advance time, while timers are backlogged.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum interval between entries if the lease history is on. It takes a longer silence for an outage.
@@ -219,6 +222,9 @@ impl Leader {
         // than it was sent.
         let now = clock::now();
         let stamp = replica.clock?.stamp(now);
+        if self.merges_until(&replica).is_some_and(|until| now < until) {
+            return None;
+        }
         let (mut origins, mut commands) = (Vec::new(), Vec::new());
         let mut size = EntrySize::default();
         let is_admin_turn = self.is_admin_turn && !self.waiting.is_empty();
@@ -272,6 +278,15 @@ impl Leader {
         let has_entropy = self.format >= FORMAT_RANDOM_RANGES && getrandom::fill(&mut entropy).is_ok();
         let entropy = has_entropy.then_some(entropy);
         Some((origins, CommandBatch { format: self.format, stamp, unix_ms, entropy, commands }))
+    }
+
+    /// Until when the pending commands wait for further batches, if they do.
+    fn merges_until(&self, replica: &Replica) -> Option<LocalTime> {
+        let merges = replica.manager.session_count() > 2
+            && self.waiting.is_empty()
+            && !replica.proposals.is_empty()
+            && can_wait(&replica.machine, replica.proposals.iter().map(|(_, command)| command));
+        merges.then(|| self.last_tick + MERGE_PAUSE)
     }
 
     /// The earliest time for an entry that only advances time.
@@ -354,7 +369,12 @@ impl Leader {
         let second = replica.recent.open_second_ends_ms().map(|ends| ends.saturating_sub(clock::unix_ms()));
         let second =
             second.map_or(STATES_INTERVAL, |ms| Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL));
-        let pause = manager_deadline.min(due).min(spread).saturating_since(now).min(second);
+        let next = match self.merges_until(&replica) {
+            // No entry is built before then.
+            Some(until) if self.in_flight.len() < IN_FLIGHT_MAX => until,
+            _ => due.min(spread),
+        };
+        let pause = manager_deadline.min(next).saturating_since(now).min(second);
         replica.next_wake = now + pause;
         pause
     }

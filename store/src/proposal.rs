@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use leasehold_proto::lease::LeaseExtra;
-use leasehold_store_core::machine::{Command, Outcome};
+use leasehold_proto::lease::{LeaseExtra, UpdateKind};
+use leasehold_store_core::machine::{Command, Machine, Outcome};
 use leasehold_store_raft::ProposeError;
 use tokio::sync::oneshot;
 
@@ -38,6 +38,25 @@ impl EntrySize {
         *self = Self { updates, bytes };
         queue.pop_front()
     }
+}
+
+/// Whether commands can wait for others to share an entry with: they are small, and no client waits for their commit.
+pub(crate) fn can_wait<'c>(machine: &Machine, commands: impl Iterator<Item = &'c Command>) -> bool {
+    let has_commit_wait = |pool| machine.pool(pool).is_some_and(|pool| pool.commit_wait_ms > 0);
+    let mut updates = 0;
+    for command in commands {
+        let Command::Session(batch) = command else { return false };
+        updates += 1 + batch.updates.len() + batch.fixed.len();
+        if updates > ENTRY_UPDATES / 2 || batch.handover.is_some() || !batch.requests.is_empty() {
+            return false;
+        }
+        for update in batch.updates.iter().chain(&batch.fixed) {
+            if update.kind == UpdateKind::Adopt || has_commit_wait(update.pool) {
+                return false;
+            }
+        }
+    }
+    true
 }
 
 /// Estimates a command's number of updates and size in bytes.

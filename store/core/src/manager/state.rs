@@ -212,7 +212,13 @@ impl SessionManager {
         Some(connection)
     }
 
-    /// The currently connected frontends.
+    /// The number of connected sessions.
+    #[must_use]
+    pub fn session_count(&self) -> usize {
+        self.by_epoch.len()
+    }
+
+    /// The frontends that have a connected session.
     #[must_use]
     pub fn connected(&self) -> BTreeSet<FrontendId> {
         self.by_epoch.values().filter_map(|id| self.connections.get(id)).map(|c| c.frontend.clone()).collect()
