@@ -116,7 +116,9 @@ impl StateDb {
             }
         }
         writes.put_cf(self.column(META)?, MARK_KEY, mark);
-        self.db.write(writes).map_err(|error| self.write_error(&error))
+        self.db.write(writes).map_err(|error| self.write_error(&error))?;
+        // RocksDB flushes a full memtable only at the next write, which on an idle node may be long after a burst.
+        self.db.write(WriteBatch::default()).map_err(|error| self.write_error(&error))
     }
 
     /// Durably adds at least one row as a table file. Keys must increase. RocksDB first flushes a memtable that
