@@ -31,6 +31,7 @@ pub mod registration;
 pub mod sabotage;
 pub mod session;
 pub mod sharded_table;
+pub mod sorted_table;
 pub mod time;
 pub mod trace;
 pub mod types;

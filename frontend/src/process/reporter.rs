@@ -216,6 +216,7 @@ impl Reporter {
                 Notification::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
                 Notification::Relays { .. }
                 | Notification::LookedUp { .. }
+                | Notification::MayAdmit { .. }
                 | Notification::ReplayComplete
                 | Notification::CaughtUp
                 | Notification::Decided { .. }

@@ -17,19 +17,29 @@ pub struct HostIndex<V = ()> {
 #[derive(Debug)]
 struct Entry<V> {
     /// Of the variant. Growing would otherwise cost a cache miss per key.
-    hash: u64,
+    hash: u32,
     host: Arc<Host>,
     value: V,
 }
 
 impl<V> Entry<V> {
-    fn has(&self, hash: u64, key: &[u8]) -> bool {
+    fn has(&self, hash: u32, key: &[u8]) -> bool {
         let own = &self.host.key;
         self.hash == hash && (own.as_bytes() == key || own.has_variant(key))
     }
 }
 
+/// Spreads a stored hash over the bits that the table uses.
+fn widen(hash: u32) -> u64 {
+    u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
 impl<V: Copy> HostIndex<V> {
+    #[expect(clippy::cast_possible_truncation, reason = "32 bits keep entries small")]
+    fn hash(&self, key: &[u8]) -> u32 {
+        self.hasher.hash_one(key) as u32
+    }
+
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         Self { entries: ShardedTable::with_capacity(capacity), hasher: DefaultHashBuilder::default() }
@@ -48,19 +58,24 @@ impl<V: Copy> HostIndex<V> {
 
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Arc<Host>> {
-        let hash = self.hasher.hash_one(key);
-        self.entries.find(hash, |entry| entry.has(hash, key)).map(|entry| &entry.host)
+        Some(self.get_with_value(key)?.0)
+    }
+
+    pub fn get_with_value(&self, key: &[u8]) -> Option<(&Arc<Host>, V)> {
+        let hash = self.hash(key);
+        let entry = self.entries.find(widen(hash), |entry| entry.has(hash, key))?;
+        Some((&entry.host, entry.value))
     }
 
     /// Adds a host, which takes over any variants that it shares with others.
     pub fn insert(&mut self, host: &Arc<Host>, value: V) {
         for key in host.key.variants() {
-            let hash = self.hasher.hash_one(key.as_bytes());
+            let hash = self.hash(key.as_bytes());
             let new = Entry { hash, host: Arc::clone(host), value };
             self.entries.update(
-                hash,
+                widen(hash),
                 |entry| entry.has(hash, key.as_bytes()),
-                |entry| entry.hash,
+                |entry| widen(entry.hash),
                 |_| Some(new),
             );
         }
@@ -69,8 +84,8 @@ impl<V: Copy> HostIndex<V> {
     /// Removes all variants of a key.
     pub fn remove(&mut self, key: &HostKey) {
         for key in key.variants() {
-            let hash = self.hasher.hash_one(key.as_bytes());
-            self.entries.remove(hash, |entry| entry.has(hash, key.as_bytes()));
+            let hash = self.hash(key.as_bytes());
+            self.entries.remove(widen(hash), |entry| entry.has(hash, key.as_bytes()));
         }
     }
 

@@ -2,6 +2,9 @@
 
 use smallvec::SmallVec;
 use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// A key field. If two hosts match a message, the one with the later field up to `Duid` wins. `Iaid` breaks ties.
@@ -40,8 +43,17 @@ type KeyBuffer = SmallVec<[u8; 256]>;
 
 /// The shape, then length and value of each field that is present. Keys are stored on disk, so this form must not
 /// change.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct HostKey(Arc<[u8]>);
+#[derive(Clone)]
+pub struct HostKey(Repr);
+
+/// The longest key stored inline. Most keys of a link name and a DUID or MAC address fit.
+const INLINE_MAX: usize = 30;
+
+#[derive(Clone)]
+enum Repr {
+    Inline { len: u8, bytes: [u8; INLINE_MAX] },
+    Heap(Arc<[u8]>),
+}
 
 impl HostKey {
     /// Whether this client matches the key, or `None` if that depends on relay data. `hardware` is the link-layer
@@ -113,7 +125,18 @@ impl HostKey {
     pub(crate) const FIELD_LEN_MAX: usize = 255;
 
     pub(crate) fn new(fields: &KeyFields<'_>) -> Self {
-        Self(Self::encode(fields).as_slice().into())
+        Self::copy_of(&Self::encode(fields))
+    }
+
+    fn copy_of(key: &[u8]) -> Self {
+        let mut bytes = [0; INLINE_MAX];
+        match (bytes.get_mut(..key.len()), u8::try_from(key.len())) {
+            (Some(inline), Ok(len)) => {
+                inline.copy_from_slice(key);
+                Self(Repr::Inline { len, bytes })
+            }
+            _ => Self(Repr::Heap(key.into())),
+        }
     }
 
     fn encode(fields: &KeyFields<'_>) -> KeyBuffer {
@@ -141,18 +164,22 @@ impl HostKey {
     /// Wraps an encoded key. Returns `None` if it is empty.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        (!bytes.is_empty()).then(|| Self(bytes.into()))
+        (!bytes.is_empty()).then(|| Self::copy_of(bytes))
     }
 
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Repr::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            Repr::Heap(bytes) => bytes,
+        }
     }
 
     /// Bit mask of the fields present.
     #[must_use]
     pub fn shape(&self) -> u8 {
-        self.0.first().copied().unwrap_or_default()
+        self.as_bytes().first().copied().unwrap_or_default()
     }
 
     /// Whether the key identifies a port rather than a machine, having neither a DUID nor a link-layer address.
@@ -170,7 +197,7 @@ impl HostKey {
 
     #[must_use]
     pub fn fields(&self) -> KeyFields<'_> {
-        let mut rest = self.0.get(1..).unwrap_or_default();
+        let mut rest = self.as_bytes().get(1..).unwrap_or_default();
         std::array::from_fn(|at| {
             let present = rest.split_first().filter(|_| self.shape() >> at & 1 == 1);
             let split = present.and_then(|(len, after)| after.split_at_checked(usize::from(*len)));
@@ -183,7 +210,39 @@ impl HostKey {
 
 impl Borrow<[u8]> for HostKey {
     fn borrow(&self) -> &[u8] {
-        &self.0
+        self.as_bytes()
+    }
+}
+
+impl PartialEq for HostKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.as_bytes() == other.as_bytes()
+    }
+}
+
+impl Eq for HostKey {}
+
+impl Ord for HostKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_bytes().cmp(other.as_bytes())
+    }
+}
+
+impl PartialOrd for HostKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for HostKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_bytes().hash(state);
+    }
+}
+
+impl fmt::Debug for HostKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("HostKey").field(&self.as_bytes()).finish()
     }
 }
 

@@ -12,5 +12,5 @@ mod reservation;
 pub use index::HostIndex;
 pub use key::{HostKey, KeyField, KeyFields};
 pub use overlap::PrefixLengths;
-pub use record::{Host, HostSettings};
+pub use record::{Host, HostName, HostSettings};
 pub use reservation::{Access, FixedBounds, HostEvent, Reservation};

@@ -9,17 +9,20 @@ use crate::options::{Options, stored_options};
 use crate::time::Lifetime;
 use crate::types::Prefix;
 use crate::v1;
+use smallvec::SmallVec;
 use std::borrow::Cow;
-use std::sync::Arc;
 
-/// A host, defined in the network file or in the store.
+/// The name under which operators manage a host. Short ones need no allocation.
+pub type HostName = compact_str::CompactString;
+
+/// A host, defined in the network file or in the store. A typical one needs no further allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    pub name: Arc<str>,
+    pub name: HostName,
     /// Matched against client messages.
     pub key: HostKey,
     /// Its addresses and delegated prefixes, ending with those that its suffixes currently resolve to.
-    pub fixed: Box<[Prefix]>,
+    pub fixed: SmallVec<[Prefix; 1]>,
     /// `None` if empty, to save memory with millions of hosts.
     settings: Option<Box<HostSettings>>,
 }
@@ -157,18 +160,13 @@ impl Host {
             iaid.as_slice().as_flattened(),
             &other_link_layers,
         ];
-        Self::new(&raw.name, &fields, [absolute, resolved].concat().into(), settings)
+        Self::new(&raw.name, &fields, &[absolute, resolved].concat(), settings)
     }
 
     #[inline]
-    pub(super) fn new(
-        name: &str,
-        fields: &KeyFields<'_>,
-        fixed: Box<[Prefix]>,
-        settings: HostSettings,
-    ) -> Self {
+    pub(super) fn new(name: &str, fields: &KeyFields<'_>, fixed: &[Prefix], settings: HostSettings) -> Self {
         let settings = (settings != NO_SETTINGS).then(|| Box::new(settings));
-        Self { name: name.into(), key: HostKey::new(fields), fixed, settings }
+        Self { name: name.into(), key: HostKey::new(fields), fixed: SmallVec::from_slice(fixed), settings }
     }
 }
 

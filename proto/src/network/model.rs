@@ -3,7 +3,7 @@
 use super::clients::{Class, LinkSelector};
 use super::limits::Limits;
 use super::names::{Names, REVERSE_TREE, is_within, reverse_name};
-use crate::host::{Host, HostKey};
+use crate::host::{Host, HostKey, HostName};
 use crate::lifetimes::Timing;
 use crate::line::IdentifyBy;
 use crate::lookup::LinkLookup;
@@ -237,7 +237,7 @@ pub(super) struct Indexes {
     pub(super) relationships: BTreeMap<RelationshipId, usize>,
     pub(super) zone_names: BTreeMap<String, usize>,
     pub(super) by_hostname: BTreeMap<String, Vec<Arc<Host>>>,
-    pub(super) host_names: BTreeMap<Arc<str>, usize>,
+    pub(super) host_names: BTreeMap<HostName, usize>,
     pub(super) host_keys: BTreeMap<HostKey, usize>,
 }
 
@@ -272,7 +272,7 @@ impl Indexes {
         for (hostname, host) in hosts.iter().filter_map(|host| Some((host.hostname()?, host))) {
             self.by_hostname.entry(hostname).or_default().push(Arc::clone(host));
         }
-        self.host_names = index_by(hosts, |host| Arc::clone(&host.name));
+        self.host_names = index_by(hosts, |host| host.name.clone());
         self.host_keys = hosts
             .iter()
             .enumerate()

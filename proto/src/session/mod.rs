@@ -13,7 +13,7 @@ pub use predecessor::{FileAuthor, JournalSummary, Predecessor, WorkingSet};
 pub use previous::PreviousSession;
 
 use crate::frontend_level::FrontendLevel;
-use crate::host::HostEvent;
+use crate::host::{HostEvent, HostKey};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
 use crate::reconfigure::{ReconfigureCommand, ReconfigureSecret};
@@ -46,6 +46,8 @@ pub enum ToStore {
     Heartbeat(Heartbeat),
     /// Requests the leases of a client that this frontend has not loaded yet.
     Lookup { link: LinkId, duid: Duid },
+    /// Requests the hosts with these keys, and their reservations, ahead of the load.
+    HostRequest { tag: v1::QueryTag, keys: Vec<HostKey> },
     /// Asks for clients to be looked up in an outside system.
     HostQueries(Vec<v1::TaggedQuery>),
     /// Events for traced clients.
@@ -314,6 +316,9 @@ pub enum RefusalReason {
     Forbidden,
 }
 
+/// Maximum keys in a [`ToStore::HostRequest`].
+pub const HOST_KEYS_MAX: usize = 64;
+
 /// Part of a full state load. Each record is as of some index at or after `Welcome::index`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LoadChunk {
@@ -327,6 +332,11 @@ pub struct LoadChunk {
     pub hosts: Vec<HostEvent>,
     /// Set on the last chunk that contains hosts or reservations.
     pub hosts_done: bool,
+    /// In the first chunk: the [shapes](HostKey::shape) of the store's hosts. `None` if the store is too old for
+    /// [`ToStore::HostRequest`].
+    pub host_shapes: Option<Vec<u8>>,
+    /// Set if the chunk answers a [`ToStore::HostRequest`].
+    pub host_request: Option<v1::QueryTag>,
     /// Set on the last chunk. The load is complete once the stream reaches this index.
     pub done: Option<LogIndex>,
 }

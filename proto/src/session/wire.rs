@@ -2,7 +2,7 @@
 
 use crate::convert::{ConvertError, address, convert_enum, prefix, required};
 use crate::frontend_level::FrontendLevel;
-use crate::host::HostEvent;
+use crate::host::{HostEvent, HostKey};
 use crate::lease::direct::{decode_each, encode_each};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::registration::{Registration, RegistrationUpdate};
@@ -119,6 +119,10 @@ impl From<&ToStore> for v1::FrontendMessage {
                 let (link, duid) = (link.0, duid.as_bytes().to_vec());
                 frontend_message::Body::Lookup(v1::Lookup { link, duid, inquiry: None })
             }
+            ToStore::HostRequest { tag, keys } => frontend_message::Body::HostRequest(v1::HostRequest {
+                tag: Some(*tag),
+                keys: keys.iter().map(|key| key.as_bytes().to_vec()).collect(),
+            }),
             ToStore::HostQueries(queries) => {
                 frontend_message::Body::HostQueries(v1::HostQueries { queries: queries.clone() })
             }
@@ -191,6 +195,15 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
 
     fn try_from(raw: &v1::FrontendMessage) -> Result<Self, ConvertError> {
         Ok(match required(raw.body.as_ref(), "frontend message")? {
+            frontend_message::Body::HostRequest(request) => Self::HostRequest {
+                tag: request.tag.unwrap_or_default(),
+                keys: request
+                    .keys
+                    .iter()
+                    .take(super::HOST_KEYS_MAX)
+                    .filter_map(|key| HostKey::from_bytes(key))
+                    .collect(),
+            },
             frontend_message::Body::HostQueries(batch) => Self::HostQueries(batch.queries.clone()),
             frontend_message::Body::Hello(h) => {
                 if h.protocol_version != PROTOCOL_VERSION {
@@ -386,6 +399,8 @@ impl From<&FromStore> for v1::StoreMessage {
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
                 hosts: encode_each(&c.hosts, HostEvent::encode),
                 hosts_done: c.hosts_done,
+                host_shapes: c.host_shapes.clone(),
+                host_request: c.host_request,
                 done: c.done.is_some(),
                 index: c.done.unwrap_or_default().0,
             }),
@@ -470,6 +485,8 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                     .collect::<Result<_, _>>()?,
                 hosts: decode_each(&c.hosts, HostEvent::decode)?,
                 hosts_done: c.hosts_done,
+                host_shapes: c.host_shapes.clone(),
+                host_request: c.host_request,
                 done: c.done.then_some(LogIndex(c.index)),
             }),
             store_message::Body::Entry(e) => Self::Entry(StreamEntry {

@@ -1,10 +1,10 @@
 //! Removes the answers whose client is gone, and those that a new network has made invalid.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use leasehold_proto::host::Host;
+use leasehold_proto::host::HostName;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use tokio::time::{Instant, sleep};
@@ -40,14 +40,14 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
 
 /// Returns false if a removal may have been lost.
 async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: bool) -> bool {
-    let (mut after, mut is_complete) = (Arc::from(NAME_PREFIX), true);
+    let (mut after, mut is_complete) = (HostName::from(NAME_PREFIX), true);
     loop {
         let (network, mut removed, mut kept) = {
             let replica = lock(replica);
             let Some(network) = replica.machine.network().cloned() else { return true };
             let hosts: Vec<_> = answer::after(&replica.machine, &after).take(BATCH_MAX).cloned().collect();
             let Some(last) = hosts.last() else { return is_complete };
-            after = Arc::clone(&last.name);
+            after = last.name.clone();
             let answers = hosts.into_iter().filter(|host| host.answer().is_some());
             let (gone, kept): (Vec<_>, Vec<_>) = answers.partition(|host| is_gone(&replica, &network, host));
             (network, gone, kept)

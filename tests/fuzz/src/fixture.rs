@@ -279,6 +279,7 @@ impl Fixture {
                 | ToStore::Trace(_)
                 | ToStore::Inquire(_)
                 | ToStore::HostQueries(_)
+                | ToStore::HostRequest { .. }
                 | ToStore::Denied(_) => {}
             }
         }

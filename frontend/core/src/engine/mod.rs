@@ -172,6 +172,7 @@ impl Engine {
                 Notification::LookedUp { link, duid } => {
                     self.handler(now, replies).on_lookup(*link, duid.as_bytes())
                 }
+                Notification::MayAdmit { message } => self.handler(now, replies).on_may_admit(*message),
                 Notification::Decided { link, duid } => {
                     self.handler(now, replies).on_decision(*link, duid.as_bytes())
                 }

@@ -184,6 +184,7 @@ impl Ledger {
                         .await;
                 }
                 ToStore::HostQueries(_)
+                | ToStore::HostRequest { .. }
                 | ToStore::Trace(_)
                 | ToStore::Inquire(_)
                 | ToStore::Denied(_)

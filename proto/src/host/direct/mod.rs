@@ -94,7 +94,7 @@ impl Host {
         reader.end(())?;
         let fields =
             [text(link)?.as_bytes(), interface_id, remote_id, subscriber_id, link_layer, duid, &[], &[]];
-        Some(Self::new(text(name)?, &fields, fixed.as_slice().into(), settings))
+        Some(Self::new(text(name)?, &fields, &fixed, settings))
     }
 }
 

@@ -27,6 +27,7 @@ use super::model::{Indexes, Network};
 use crate::convert;
 use crate::lifetimes::Timing;
 use crate::options::{DefinitionError, Dictionary};
+use crate::types::PoolId;
 use crate::v1;
 use checker::Checker;
 use prost::Message;
@@ -144,6 +145,24 @@ impl Network {
                 Err(c.errors)
             }
         }
+    }
+
+    /// Gives each pool its id, in file order. The result is that of [`Self::from_wire`] for a file with these ids,
+    /// which takes much longer in a large network.
+    ///
+    /// # Errors
+    /// The ids make the configuration too large.
+    pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
+        for id in self.relationships.iter_mut().flat_map(|relationship| &mut relationship.pools) {
+            *id = ids[self.indexes.pools[id]];
+        }
+        for ((pool, wire), id) in self.pools.iter_mut().zip(&mut self.wire.pools).zip(ids) {
+            (pool.id, wire.id) = (*id, id.0);
+        }
+        self.indexes.pools = ids.iter().copied().zip(0..).collect();
+        let mut c = Checker::new(&self.wire);
+        check_size(&mut c, &self.wire);
+        if c.errors.is_empty() { Ok(self) } else { Err(c.errors) }
     }
 
     /// Warns about valid settings that probably do not have the intended effect.

@@ -432,3 +432,14 @@ fn newly_reserved_options_are_refused_only_in_new_configurations() {
     ];
     assert_eq!(refused, expected);
 }
+
+#[test]
+fn numbering_pools_gives_the_same_network_as_parsing_it_with_their_ids() {
+    let mut wire = wire();
+    fill_defaults(&mut wire);
+    let unnumbered = Network::from_wire(&wire).unwrap();
+    // Each pool gets the other's position.
+    (wire.pools[0].id, wire.pools[1].id) = (2, 1);
+    let ids = [2, 1].map(crate::types::PoolId);
+    assert_eq!(unnumbered.with_pool_ids(&ids), Network::from_wire(&wire));
+}

@@ -95,7 +95,7 @@ pub const FORMAT_SAMPLES: u32 = 5;
 /// Since this format, hook events distinguish a Request for an existing lease from a Renew.
 pub const FORMAT_REQUEST_EVENTS: u32 = 5;
 
-/// Since this format, the ranges of a session that stopped cleanly are freed over several entries, and the
+/// Since this format, the ranges of a session that has ended are closed or freed over several entries, and the
 /// cleanup of pools stops at the first that exhausts [`STEP_MAX`].
 pub(crate) const FORMAT_GRADUAL_RELEASE: u32 = 5;
 

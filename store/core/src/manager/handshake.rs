@@ -2,7 +2,7 @@
 
 use super::connection::{Connection, ConnectionId, Load, Progress, Proposal, Stream, Token};
 use super::eviction::has_ended;
-use super::hosts::would_misread;
+use super::hosts::{self, would_misread};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
@@ -322,6 +322,12 @@ impl SessionManager {
                 let leases = machine.leases_of_client(link, &duid).filter(is_relevant).collect();
                 let response = FromStore::Lookup { link, duid, leases, index: machine.applied() };
                 self.out.push(ManagerOutput::Send(id, response));
+            }
+            // The response must not be newer than the events sent so far.
+            ToStore::HostRequest { .. } if stream.catching_up.is_some() => {}
+            ToStore::HostRequest { tag, keys } => {
+                self.out
+                    .push(ManagerOutput::Send(id, FromStore::Load(hosts::requested(machine, tag, &keys))));
             }
             // The shell asks the outside system.
             ToStore::HostQueries(_) => {}

@@ -187,7 +187,7 @@ impl Admin for AdminService {
 
     async fn list_pools(&self, request: Request<ListPoolsRequest>) -> RpcResult<ListPoolsAnswer> {
         let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
-        Ok(Response::new(pools::pools(&lock(&self.replica))))
+        Ok(Response::new(pools::pools(&self.replica).await))
     }
 
     async fn reconfigure(&self, request: Request<ReconfigureRequest>) -> RpcResult<ReconfigureAnswer> {

@@ -1,8 +1,8 @@
 //! Collects the leases, registrations and hosts that match a search.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use leasehold_proto::host::HostName;
 use leasehold_proto::host::{Host, KeyField};
 use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::Machine;
@@ -21,7 +21,7 @@ pub(super) struct Matches<'r> {
     limit: usize,
     leases: BTreeMap<Prefix, (Match, Record)>,
     registrations: BTreeMap<u128, (Match, Record)>,
-    hosts: BTreeMap<Arc<str>, (Match, Record)>,
+    hosts: BTreeMap<HostName, (Match, Record)>,
     pub(super) more: bool,
 }
 
@@ -148,7 +148,7 @@ impl<'r> Matches<'r> {
         let has_room = match record {
             Record::Lease(lease) => insert(&mut self.leases, lease.prefix, value, limit),
             Record::Registration(record) => insert(&mut self.registrations, record.address, value, limit),
-            Record::Host(host) => insert(&mut self.hosts, Arc::clone(&host.name), value, limit),
+            Record::Host(host) => insert(&mut self.hosts, host.name.clone(), value, limit),
         };
         self.more |= !has_room;
         has_room
@@ -174,6 +174,7 @@ fn client_needles(host: &Host) -> Vec<Needle> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::Mutex;
     use std::time::Instant;
 

@@ -7,7 +7,10 @@ use leasehold_proto::host::Host;
 use leasehold_proto::network::{Network, add_frontend, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
-use leasehold_store_core::machine::{Command, Machine, NetworkRefusal, Outcome, SOURCE_BYTES_MAX};
+use leasehold_store_core::machine::{
+    Command, Machine, NetworkRefusal, Outcome, SOURCE_BYTES_MAX, accept_network, check_store_hosts,
+    is_same_network,
+};
 use prost::Message;
 use std::sync::Arc;
 use tonic::Status;
@@ -27,6 +30,19 @@ const REFUSAL_LEN: usize = 3000;
 const REFUSAL_LINE_LEN: usize = 400;
 /// Maximum renumbered hosts, and displaced leases, that are listed.
 const MOVES_MAX: usize = 20;
+
+/// Hosts that are read while the lock is held.
+const HOSTS_PER_LOCK: usize = 16_384;
+
+/// Runs work that grows with the size of the network, without holding up other tasks.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, NetworkRefusal> + Send + 'static,
+) -> Result<T, Status> {
+    let result = tokio::task::spawn_blocking(work).await;
+    result
+        .map_err(|error| Status::internal(format!("cannot check the configuration: {error}")))?
+        .map_err(refusal)
+}
 
 /// Builds a status with one line per error, truncated to fit in the response headers.
 fn refusal(refused: NetworkRefusal) -> Status {
@@ -55,8 +71,8 @@ fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
     lines.chain((more > 0).then(|| format!("and {more} more hosts will be renumbered"))).collect()
 }
 
-fn describe_displaced(machine: &Machine, new: Option<&Network>, moves: &[[Arc<Host>; 2]]) -> Vec<String> {
-    let Some((old, new)) = machine.network().zip(new) else { return Vec::new() };
+fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]) -> Vec<String> {
+    let Some(old) = machine.network() else { return Vec::new() };
     let in_store = || moves.iter().filter(|[before, _]| old.host_named(&before.name).is_none());
     let before = old.hosts.iter().chain(in_store().map(|[before, _]| before)).map(Arc::as_ref);
     let after = new.hosts.iter().chain(in_store().map(|[_, after]| after)).map(Arc::as_ref);
@@ -94,7 +110,7 @@ impl AdminService {
         }
         self.require_leader(errors::no_quorum).await?;
         let _applying = self.applying.lock().await;
-        let (network, mut response) = self.check(&request)?;
+        let (network, mut response) = self.check(&request).await?;
         if request.dry_run {
             return Ok(response);
         }
@@ -162,56 +178,93 @@ impl AdminService {
         }
     }
 
+    /// Checks a valid configuration against the store's hosts, and returns warnings about them.
+    async fn check_hosts(
+        &self,
+        written: &v1::Network,
+        accepted: &Arc<Network>,
+    ) -> Result<Vec<String>, Status> {
+        let mut concrete = Arc::clone(accepted);
+        if written.auto.is_some() {
+            let expanded = lock(&self.replica).machine.expand(written);
+            let parse = move || {
+                let lines = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect();
+                Network::from_wire(&expanded).map_err(|errors| NetworkRefusal::Invalid(lines(errors)))
+            };
+            concrete = Arc::new(in_background(parse).await?);
+        }
+        let (old, renumbered) = {
+            let machine = &lock(&self.replica).machine;
+            (machine.network().cloned(), machine.fit_hosts(&concrete).map_err(refusal)?)
+        };
+        let mut hosts: Vec<Arc<Host>> = Vec::new();
+        loop {
+            let (count, after) =
+                (hosts.len(), hosts.last().map(|host| host.name.clone()).unwrap_or_default());
+            hosts.extend(lock(&self.replica).machine.hosts_after(&after).take(HOSTS_PER_LOCK).cloned());
+            if hosts.len() < count + HOSTS_PER_LOCK {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        let accepted = Arc::clone(accepted);
+        in_background(move || {
+            if let Some(old) = old {
+                check_store_hosts(&old, &hosts, &concrete, &renumbered)?;
+            }
+            Ok([accepted.host_warnings(hosts.iter()), accepted.hostname_warnings(hosts.iter())].concat())
+        })
+        .await
+    }
+
     /// Fills in defaults, so that the log entry is self-contained, and validates the configuration as the machine
     /// would. Also reports what it would change.
-    fn check(
+    async fn check(
         &self,
         request: &v1::ApplyNetworkRequest,
     ) -> Result<(v1::Network, v1::ApplyNetworkAnswer), Status> {
         self.require_format(FORMAT_NETWORK_FIELDS)?;
+        let active = {
+            let machine = &lock(&self.replica).machine;
+            // The version number may already belong to a configuration that the store has lost.
+            if let Some(problem) = warnings::data_loss(machine, None).filter(|_| machine.is_rolled_back()) {
+                return Err(Status::failed_precondition(problem));
+            }
+            machine.check_expected(request.expected_version).map_err(refusal)?;
+            machine.written_network()
+        };
+        let mut network = request.network.clone().unwrap_or_default();
+        let (network, checked, unchanged) = in_background(move || {
+            complete(&mut network, active.as_ref());
+            let checked = Arc::new(accept_network(network.clone())?);
+            let unchanged = active.is_some_and(|active| is_same_network(active, &network));
+            Ok((network, checked, unchanged))
+        })
+        .await?;
+        let host_warnings = self.check_hosts(&network, &checked).await?;
+
         let replica = lock(&self.replica);
         let machine = &replica.machine;
-        // The version number may already belong to a configuration that the store has lost.
-        if let Some(problem) = warnings::data_loss(machine, None).filter(|_| machine.is_rolled_back()) {
-            return Err(Status::failed_precondition(problem));
-        }
-        machine.check_expected(request.expected_version).map_err(refusal)?;
-        let current = machine.network().map_or(0, |n| n.version);
-        let mut network = request.network.clone().unwrap_or_default();
-        complete(&mut network, machine.written_network().as_ref());
-        machine.check_network(&network).map_err(refusal)?;
-        let checked = Network::from_wire(&network).ok();
-        super::hosts::require_frontend_level(&replica, || {
-            checked.as_ref().map_or(FrontendLevel::CURRENT, Network::frontend_level)
-        })?;
-        let has_new_fields =
-            checked.as_ref().is_some_and(|network| network.frontend_level() >= FrontendLevel::FOURTH)
-                || checked
-                    .iter()
-                    .flat_map(|network| &network.hosts)
-                    .any(|host| super::hosts::needs_format_5(host));
-        if has_new_fields {
+        let (current, level) = (machine.network().map_or(0, |n| n.version), checked.frontend_level());
+        super::hosts::require_frontend_level(&replica, || level)?;
+        if level >= FrontendLevel::FOURTH
+            || checked.hosts.iter().any(|host| super::hosts::needs_format_5(host))
+        {
             super::hosts::require_format_5(&replica)?;
         }
-        if let Some(network) = &checked {
-            let reasons = [lines::check_network(machine, network), replica.check_lookups(network)].concat();
-            if !reasons.is_empty() {
-                return Err(refusal(NetworkRefusal::Invalid(reasons)));
-            }
+        let reasons = [lines::check_network(machine, &checked), replica.check_lookups(&checked)].concat();
+        if !reasons.is_empty() {
+            return Err(refusal(NetworkRefusal::Invalid(reasons)));
         }
-        let unchanged = machine.is_active(&network);
         let stored = machine.source(last_applied(machine)).filter(|_| unchanged);
         let moves = machine.renumbered_hosts(&network);
-        let displaced = describe_displaced(machine, checked.as_ref(), &moves);
+        let displaced = describe_displaced(machine, &checked, &moves);
         let changes = if unchanged { Vec::new() } else { machine.consequences(&network) };
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let mut warnings = warnings::unknown_links(&replica, &links);
-        warnings.extend(warnings::data_loss(machine, checked.as_ref()));
-        if let Some(checked) = &checked {
-            warnings.extend(warnings::unselectable_links(&replica, checked));
-            warnings.extend(checked.host_warnings(machine.hosts_after("")));
-            warnings.extend(checked.hostname_warnings(machine.hosts_after("")));
-        }
+        warnings.extend(warnings::data_loss(machine, Some(&checked)));
+        warnings.extend(warnings::unselectable_links(&replica, &checked));
+        warnings.extend(host_warnings);
         let response = v1::ApplyNetworkAnswer {
             version: current + u64::from(!unchanged),
             unchanged,

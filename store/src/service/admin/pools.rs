@@ -5,15 +5,28 @@ use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
-use crate::replica::Replica;
+use crate::replica::{Replica, SharedReplica, lock};
 
-/// All pool generations, with the leader's count of slots set aside.
-pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {
-    let mut pools = committed(replica);
-    for pool in &mut pools {
-        pool.set_aside = replica.full_pools.set_aside(PoolId(pool.id)).try_into().unwrap_or(u64::MAX);
+/// Pools whose shares are counted while the lock is held.
+const POOLS_PER_LOCK: usize = 256;
+
+/// All pool generations, sorted by name and ID, with the leader's count of slots set aside.
+pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
+    let (mut pools, cluster_time_ms) = {
+        let replica = lock(replica);
+        let pools: Vec<_> = replica.machine.pool_views().map(|view| info(&replica, &view, false)).collect();
+        (pools, replica.time().as_millis())
+    };
+    for page in pools.chunks_mut(POOLS_PER_LOCK) {
+        tokio::task::yield_now().await;
+        let replica = lock(replica);
+        for pool in page {
+            pool.shares = replica.machine.pool_shares(PoolId(pool.id)).into_iter().map(share).collect();
+            pool.set_aside = replica.full_pools.set_aside(PoolId(pool.id)).try_into().unwrap_or(u64::MAX);
+        }
     }
-    v1::ListPoolsAnswer { pools, cluster_time_ms: replica.time().as_millis() }
+    pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+    v1::ListPoolsAnswer { pools, cluster_time_ms }
 }
 
 /// All pool generations, sorted by name and ID. Uses only replicated state, so all nodes agree at a given revision.

@@ -7,7 +7,7 @@ use leasehold_proto::host::Reservation;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::network::auto::configured_name;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId, PoolId};
+use leasehold_proto::types::{FrontendId, PoolId};
 use leasehold_proto::v1::{self, ProcessInfo};
 use leasehold_store_core::machine::{Machine, RangeStatus, RangeView, SessionView};
 use leasehold_store_raft::{MemberMetrics, NodeMetrics, NodeRole};
@@ -94,21 +94,13 @@ pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
 /// All retained sessions, sorted by name and epoch, followed by the configured frontends that never had one.
 pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
     let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
-    let mut owned: BTreeMap<Epoch, (u64, u64)> = BTreeMap::new();
-    for range in replica.machine.ranges() {
-        if let Some((epoch, _)) = range.owner {
-            let (granted, closed) = owned.entry(epoch).or_default();
-            *granted += u64::from(range.status == RangeStatus::Granted);
-            *closed += u64::from(range.status == RangeStatus::Closed);
-        }
-    }
     let mut sessions: Vec<SessionView> = replica.machine.sessions().collect();
     sessions.sort_by(|a, b| (&a.frontend, a.epoch).cmp(&(&b.frontend, b.epoch)));
     let mut frontends: Vec<v1::FrontendInfo> = sessions
         .iter()
         .map(|s| {
             let live = s.current && liveness.get(&s.frontend).copied().unwrap_or(false);
-            let (ranges_granted, ranges_closed) = owned.get(&s.epoch).copied().unwrap_or_default();
+            let (ranges_granted, ranges_closed) = replica.machine.range_counts(s.epoch);
             let heartbeat = replica.manager.heartbeat_of(s.epoch);
             let process =
                 replica.frontend_processes.get(&s.frontend).filter(|_| s.current && heartbeat.is_some());

@@ -40,8 +40,10 @@ pub(super) struct Allocator<'a> {
     pub(super) table: &'a LeaseTable,
     pub(super) working_ranges: &'a RefCell<WorkingRanges>,
     pub(super) effects: &'a ReplyEffects,
-    /// The reservations are up to date (R10).
+    /// The reservations in usable ranges are known (R10).
     pub(super) knows_reservations: bool,
+    /// The store may grant more ranges when the handover is complete (R11).
+    pub(super) is_handing_over: bool,
 }
 
 impl Allocator<'_> {
@@ -78,7 +80,9 @@ impl Allocator<'_> {
                 }
             })
         });
-        if found.is_none() && wanted.pools.iter().any(|id| self.is_grant_pending(search, *id)) {
+        if found.is_none()
+            && (self.is_handing_over || wanted.pools.iter().any(|id| self.is_grant_pending(search, *id)))
+        {
             self.effects.set_grant_pending();
         }
         found.ok_or_else(|| self.failure_reason(search))

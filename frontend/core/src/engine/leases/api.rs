@@ -233,6 +233,8 @@ pub enum Notification {
     Loaded,
     /// A client lookup has completed.
     LookedUp { link: LinkId, duid: Duid },
+    /// The client's host has arrived, or its leases have been handed over. `message` is the key of its held message.
+    MayAdmit { message: u64 },
     /// The store reported whether a pool is exhausted.
     PoolStatus(PoolId),
     /// A newer session of this frontend exists (R6). This session assigns no new leases.

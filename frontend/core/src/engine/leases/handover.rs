@@ -1,13 +1,38 @@
 //! Hands this frontend's state from a lost cluster over to the restored one
 //! (docs/design/safety.md#handover-from-running-frontends).
 //!
-//! Until the store has all of it, the new session may see outdated hosts, pools and leases, so no client is answered.
+//! A restored lease may have passed to another client since the backup. A client is therefore answered only if it renews
+//! restored leases that the snapshot confirms, or once the store has all hosts and the client's own leases. The leases
+//! of a client that is waiting go ahead of the others.
 
+use super::api::Notification;
+use super::records::Records;
 use super::snapshot::{Kept, Snapshot};
+use leasehold_proto::host::Reservation;
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Handover, Welcome};
+use leasehold_proto::sharded_table::ShardedTable;
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::ClusterId;
+use leasehold_proto::types::{ClusterId, LinkId, Prefix};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A lease of the snapshot: its part, and its index there.
+type Position = (usize, usize);
+
+/// Whether a client can be answered during a handover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HandoverState {
+    Ready,
+    /// A [`Notification::MayAdmit`] will follow.
+    Soon,
+    Later,
+}
+
+/// Identifies a client on any link, because the restored cluster may number links differently.
+pub(super) fn client_of(records: &Records, duid: &[u8]) -> u64 {
+    records.client_hash(LinkId(0), duid)
+}
 
 /// The snapshot, if any, that the store has yet to receive.
 #[derive(Debug, Default)]
@@ -19,26 +44,145 @@ pub(super) struct PendingHandover {
 #[derive(Debug)]
 struct Transfer {
     snapshot: Snapshot,
+    /// The snapshot's leases, by [`client_of`].
+    by_client: ShardedTable<(u64, Position)>,
+    /// The first part after the hosts and reservations. It marks them as complete.
+    after_hosts: usize,
     successor: Option<ClusterId>,
-    /// The successor may have granted ranges on the strength of this snapshot.
+    /// The successor may have granted ranges on the strength of this snapshot, or extended its leases.
     is_spent: bool,
     /// The lost cluster's time when the current session was opened.
     time: ClusterTime,
-    /// The numbers of parts sent and applied in the current session.
+    progress: Progress,
+}
+
+/// The part of a transfer that restarts with each session.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The numbers of messages sent and applied, including those with leases that went ahead.
     sent: usize,
     applied: usize,
+    /// For each part that has been sent, and each lease that went ahead, the number of its message.
+    sent_parts: Vec<usize>,
+    sent_ahead: BTreeMap<Position, usize>,
+    /// The leases that should go ahead.
+    urgent: BTreeSet<Position>,
+    /// The key of each held message, with its client.
+    waiting: BTreeMap<u64, u64>,
+}
+
+impl Progress {
+    /// The number of the message that carried a lease, if it has been sent.
+    fn message_of(&self, position: Position) -> Option<usize> {
+        self.sent_ahead.get(&position).or(self.sent_parts.get(position.0)).copied()
+    }
+}
+
+impl Transfer {
+    fn leases_of(&self, client: u64) -> impl Iterator<Item = Position> {
+        self.by_client.candidates(client).filter(move |entry| entry.0 == client).map(|entry| entry.1)
+    }
+
+    fn lease(&self, (part, at): Position) -> &LeaseUpdate {
+        &self.snapshot.parts[part].leases[at]
+    }
+
+    fn is_applied(&self, message: Option<usize>) -> bool {
+        message.is_some_and(|message| message < self.progress.applied)
+    }
+
+    fn has_arrived(&self, client: u64) -> bool {
+        self.is_applied(self.progress.sent_parts.get(self.after_hosts).copied())
+            && self.leases_of(client).all(|position| self.is_applied(self.progress.message_of(position)))
+    }
+
+    /// Whether a restored lease or reservation is the same as in the snapshot, and proven there.
+    fn confirms(&self, records: &Records, duid: &[u8], prefix: Prefix) -> bool {
+        if let Some(restored) = records.reservations.get(prefix) {
+            return self.reservation(prefix).is_some_and(|old| {
+                old.confirmation.is_confirmed() && old.host == restored.host && old.access == restored.access
+            });
+        }
+        let Some((binding, LeaseState::Active)) = records.binding_and_state(prefix) else { return false };
+        if binding.duid.as_bytes() != duid || records.is_reserved(prefix) {
+            return false;
+        }
+        self.leases_of(client_of(records, duid)).any(|own| {
+            let old = self.lease(own);
+            (old.prefix, old.kind, old.binding.iaid) == (prefix, UpdateKind::Promise, binding.iaid)
+                && self.snapshot.parts[own.0].confirmation.is_confirmed()
+        })
+    }
+
+    fn reservation(&self, prefix: Prefix) -> Option<&Reservation> {
+        // Parts without reservations come first here, and compare as lower.
+        let parts = &self.snapshot.parts[..self.after_hosts];
+        let at =
+            parts.partition_point(|part| part.reservations.last().map(|last| last.prefix) < Some(prefix));
+        let reservations = &parts.get(at)?.reservations;
+        reservations.get(reservations.binary_search_by_key(&prefix, |old| old.prefix).ok()?)
+    }
+
+    /// A part with urgent leases, if one is due. They alternate with the others, which would otherwise starve.
+    fn urgent_part(&mut self) -> Option<Handover> {
+        let progress = &mut self.progress;
+        if progress.sent_parts.len() <= self.after_hosts
+            || progress.sent_parts.last() != Some(&(progress.sent - 1))
+        {
+            return None;
+        }
+        progress.urgent = progress.urgent.split_off(&(progress.sent_parts.len(), 0));
+        let first = &self.snapshot.parts[progress.urgent.first()?.0];
+        let mut leases = Vec::new();
+        progress.urgent.retain(|&(part, at)| {
+            let source = &self.snapshot.parts[part];
+            let fits = source.confirmation == first.confirmation && leases.len() < first.leases.len();
+            if fits {
+                leases.push(source.leases[at].clone());
+                progress.sent_ahead.insert((part, at), progress.sent);
+            }
+            !fits
+        });
+        let Handover { cluster, epoch, index, network_version, confirmation, .. } = *first;
+        Some(Handover { cluster, epoch, index, network_version, confirmation, leases, ..Handover::default() })
+    }
+
+    /// The next part of the snapshot, without the leases that went ahead.
+    fn regular_part(&mut self) -> Handover {
+        let progress = &mut self.progress;
+        let number = progress.sent_parts.len();
+        let mut part = self.snapshot.parts[number].clone();
+        for ((_, at), _) in progress.sent_ahead.range((number, 0)..(number + 1, 0)).rev() {
+            part.leases.remove(*at);
+        }
+        progress.sent_parts.push(progress.sent);
+        self.is_spent |= part.is_last || !part.owned.is_empty();
+        part
+    }
 }
 
 impl PendingHandover {
     /// Keeps the snapshot of a session that the store does not recognise, in case the cluster was restored.
-    pub(super) fn save(&mut self, snapshot: Snapshot) {
+    pub(super) fn save(&mut self, snapshot: Snapshot, records: &Records) {
+        let parts = &snapshot.parts;
+        let mut by_client = ShardedTable::with_capacity(parts.iter().map(|part| part.leases.len()).sum());
+        for (number, part) in parts.iter().enumerate() {
+            for (at, lease) in part.leases.iter().enumerate() {
+                let client = client_of(records, lease.binding.duid.as_bytes());
+                by_client.insert_unique(client, (client, (number, at)), |entry| entry.0);
+            }
+        }
+        let has_hosts = |part: &&Handover| {
+            part.header.is_some() || !part.hosts.is_empty() || !part.reservations.is_empty()
+        };
         self.transfer = Some(Transfer {
+            after_hosts: parts.iter().take_while(has_hosts).count(),
             snapshot,
+            by_client,
             successor: None,
             is_spent: false,
             time: ClusterTime::ZERO,
-            sent: 0,
-            applied: 0,
+            progress: Progress::default(),
         });
     }
 
@@ -55,7 +199,7 @@ impl PendingHandover {
         {
             transfer.snapshot.void_proof();
         }
-        (transfer.time, transfer.sent, transfer.applied) = (transfer.snapshot.time_at(now), 0, 0);
+        (transfer.time, transfer.progress) = (transfer.snapshot.time_at(now), Progress::default());
     }
 
     #[inline]
@@ -63,28 +207,82 @@ impl PendingHandover {
         self.transfer.is_some()
     }
 
+    /// Whether the store has the network, hosts and reservations, or there is no handover.
+    pub(super) fn has_sent_hosts(&self) -> bool {
+        self.transfer.as_ref().is_none_or(|t| t.is_applied(t.progress.sent_parts.get(t.after_hosts).copied()))
+    }
+
+    /// The number of messages that wait for their client's leases.
+    pub(super) fn waiting(&self) -> usize {
+        self.transfer.as_ref().map_or(0, |transfer| transfer.progress.waiting.len())
+    }
+
+    /// Whether a renewal of these leases can be answered from the restored records, which takes no further part.
+    pub(super) fn admit_renewal(&mut self, records: &Records, duid: &[u8], listed: &[Prefix]) -> bool {
+        let Some(transfer) = &mut self.transfer else { return true };
+        // The first part has the network.
+        let is_confirmed = transfer.progress.applied > 0
+            && !listed.is_empty()
+            && listed.iter().all(|prefix| transfer.confirms(records, duid, *prefix));
+        transfer.is_spent |= is_confirmed;
+        is_confirmed
+    }
+
+    /// Decides about a client's message. A listed lease that was not this client's must wait for the end, because a
+    /// later part may show that it is another's.
+    pub(super) fn admit(
+        &mut self,
+        client: u64,
+        mut listed: impl Iterator<Item = Prefix>,
+        message: Option<u64>,
+    ) -> HandoverState {
+        let Some(transfer) = &mut self.transfer else { return HandoverState::Ready };
+        if !listed.all(|prefix| transfer.leases_of(client).any(|own| transfer.lease(own).prefix == prefix)) {
+            return HandoverState::Later;
+        }
+        if transfer.has_arrived(client) {
+            transfer.is_spent = true;
+            return HandoverState::Ready;
+        }
+        let Some(message) = message else { return HandoverState::Later };
+        let unsent = transfer.leases_of(client).filter(|own| transfer.progress.message_of(*own).is_none());
+        let unsent: Vec<Position> = unsent.collect();
+        transfer.progress.urgent.extend(unsent);
+        transfer.progress.waiting.insert(message, client);
+        HandoverState::Soon
+    }
+
     /// Whether a part can be sent now. The first one travels alone, because it holds the network.
     pub(super) fn has_more(&self) -> bool {
-        self.transfer
-            .as_ref()
-            .is_some_and(|t| t.sent < t.snapshot.parts.len() && (t.sent, t.applied) != (1, 0))
+        self.transfer.as_ref().is_some_and(|Transfer { snapshot, progress, .. }| {
+            progress.sent_parts.len() < snapshot.parts.len() && (progress.sent, progress.applied) != (1, 0)
+        })
     }
 
     pub(super) fn next_part(&mut self) -> Option<Box<Handover>> {
         let has_more = self.has_more();
         let transfer = self.transfer.as_mut().filter(|_| has_more)?;
-        let part = transfer.snapshot.parts.get(transfer.sent)?;
-        transfer.sent += 1;
-        transfer.is_spent |= part.is_last || !part.owned.is_empty();
-        Some(Box::new(Handover { time: transfer.time, ..part.clone() }))
+        let part = transfer.urgent_part().unwrap_or_else(|| transfer.regular_part());
+        transfer.progress.sent += 1;
+        Some(Box::new(Handover { time: transfer.time, ..part }))
     }
 
-    pub(super) fn on_part_applied(&mut self) {
-        self.transfer.iter_mut().for_each(|transfer| transfer.applied += 1);
+    pub(super) fn on_part_applied(&mut self, notifications: &mut Vec<Notification>) {
+        let Some(transfer) = &mut self.transfer else { return };
+        transfer.progress.applied += 1;
+        for (message, client) in std::mem::take(&mut transfer.progress.waiting) {
+            if transfer.has_arrived(client) {
+                notifications.push(Notification::MayAdmit { message });
+            } else {
+                transfer.progress.waiting.insert(message, client);
+            }
+        }
     }
 
     /// Ends the handover if the store has all parts. The session must be loaded, so that it has them back.
     pub(super) fn finish(&mut self) {
-        self.transfer.take_if(|transfer| transfer.applied == transfer.snapshot.parts.len());
+        self.transfer.take_if(|Transfer { snapshot, progress, .. }| {
+            progress.sent_parts.len() == snapshot.parts.len() && progress.applied == progress.sent
+        });
     }
 }

@@ -46,6 +46,7 @@ pub use api::{
 pub(super) use coordinator::Leases;
 pub use effects::CommitWait;
 pub(super) use effects::ReplyEffects;
+pub(crate) use handover::HandoverState;
 pub use journal::{JOURNAL_LEN_MAX, JournalFiles, JournalWrite, WorkingSetWrite};
 pub(super) use limits::crowded_links;
 pub use limits::{ClientAtLimit, CrowdedLink};

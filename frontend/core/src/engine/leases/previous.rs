@@ -35,8 +35,11 @@ fn describe_state(session: &Session, table: &LeaseTable, fixed: &Fixed, now: Loc
     let partners = network.relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
     let pools: BTreeSet<_> =
         network.pools.iter().map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits())).collect();
-    let reserved =
-        table.records().reservations.in_order().iter().map(|prefix| (prefix.bits(), prefix.last_bits()));
+    let reserved = table
+        .records()
+        .reservations
+        .in_order()
+        .map(|reserved| (reserved.prefix.bits(), reserved.prefix.last_bits()));
     let promises =
         network.pools.iter().map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
     let longest = promises.max().unwrap_or_default();
@@ -50,7 +53,7 @@ fn describe_state(session: &Session, table: &LeaseTable, fixed: &Fixed, now: Loc
             .collect(),
         spans: [cover(pools.into_iter()), cover(reserved)].concat(),
         leases: table.records().len() as u64,
-        hosts: fixed.hosts().map_or(0, |hosts| hosts.len() as u64),
+        hosts: fixed.host_count() as u64,
         time: session.cluster_time_at_most(now).unwrap_or_default(),
         since_contact: now.saturating_since(session.time().extended_from().unwrap_or(now)),
         wait: longest.saturating_add(network.timing.margin(longest)),

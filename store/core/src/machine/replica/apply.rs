@@ -250,7 +250,7 @@ impl Machine {
         if is_terminated {
             // A fully expired session's updates are refused (R4). Reclaim its ranges first, so that it cannot return
             // them as if it had closed cleanly.
-            self.session_writer().reopen_expired_ranges(epoch, out);
+            self.session_writer().reopen_expired_ranges(epoch, usize::MAX, out);
         }
         if joins_late {
             // From now on it counts as a session that may have extended leases that ended.
@@ -263,7 +263,10 @@ impl Machine {
         unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed);
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
         self.registrar().apply_updates(epoch, &batch.registrations, out);
-        ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);
+        // R6: a terminated session's ranges are closed, or about to be.
+        if !is_terminated {
+            ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);
+        }
         // Extend using the autonomy from before this batch, which may acknowledge a shorter one.
         let extended = self.session_writer().extend(epoch);
         self.session_writer().acknowledge_events(epoch, batch);

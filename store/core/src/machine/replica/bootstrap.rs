@@ -96,7 +96,6 @@ impl Machine {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Host(_) => self.hosts.finish_loading(),
             RowKey::Reservation(prefix) => {
-                self.reservations.finish_loading();
                 self.reservations.detach(prefix, applied);
             }
             RowKey::Credentials => self.drop_tokens(),

@@ -1,7 +1,7 @@
 //! Invariants that must hold after every apply. Checked by tests and the simulation, not in production.
 
 use super::Machine;
-use crate::machine::format::FORMAT_GRADUAL_RELEASE;
+use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
 use crate::machine::rules::hosts::lookup;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
@@ -88,8 +88,9 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
         let Some(session) = machine.sessions.get(&owner) else {
             return Err(format!("range {range} is owned by session {owner}, which is unknown"));
         };
-        let is_being_released = session.closed && machine.cluster.format >= FORMAT_GRADUAL_RELEASE;
-        if session.is_terminated() && !is_being_released && state.used == RangeUse::Granted(owner) {
+        let may_take_steps =
+            machine.cluster.format >= FORMAT_GRADUAL_RELEASE && machine.ranges.len() > STEP_MAX;
+        if session.is_terminated() && !may_take_steps && state.used == RangeUse::Granted(owner) {
             return Err(format!("range {range} is open although its owner {owner} has terminated"));
         }
     }
@@ -157,7 +158,8 @@ impl Machine {
                 return Err(format!("{prefix} is not reserved for host `{}`", host.name));
             }
         }
-        self.reservations.iter().try_for_each(|(prefix, record)| {
+        self.reservations.iter().try_for_each(|record| {
+            let prefix = &record.shared.prefix;
             self.reservation_fault(record)
                 .map_or(Ok(()), |fault| Err(format!("the reservation of {prefix} {fault}")))
         })

@@ -89,22 +89,33 @@ impl Machine {
         version: u64,
     ) -> Result<(Network, Renumbered), NetworkRefusal> {
         wire.version = version;
-        // Validate before allocating ids, so that a refused configuration changes nothing.
         clear_ids(&mut wire);
-        let renumbered = self.fit_hosts(&Network::from_wire(&wire).map_err(invalid)?)?;
-        let numbered = install::assign_ids(
-            &mut self.cluster,
-            &self.sessions,
-            &self.pools,
-            &self.ranges,
-            &self.leases,
-            wire,
-        )?;
+        let (last_id, relationships) = (self.cluster.next_id, wire.relationships.clone());
+        install::number_links_and_relationships(&mut self.cluster, &self.sessions, &self.pools, &mut wire);
+        // Parsing takes most of the time, so a valid configuration is parsed only once.
+        let parsed = Network::from_wire(&wire);
+        // A configuration that is invalid even without ids and generated DUIDs must not use up any.
+        let next_id = std::mem::replace(&mut self.cluster.next_id, last_id);
+        let renumbered = match &parsed {
+            Ok(network) => self.fit_hosts(network)?,
+            Err(_) => {
+                wire.relationships = relationships;
+                clear_ids(&mut wire);
+                self.fit_hosts(&Network::from_wire(&wire).map_err(invalid)?)?
+            }
+        };
+        self.cluster.next_id = next_id;
+        let network = parsed.map_err(invalid)?;
+        let numbered =
+            install::number_pools(&mut self.cluster, &self.pools, &self.ranges, &self.leases, network)?;
         Ok((numbered, renumbered))
     }
 
     /// Checks that the hosts of the store and of a new network can coexist, and returns those that it renumbers.
-    fn fit_hosts(&self, network: &Network) -> Result<Renumbered, NetworkRefusal> {
+    ///
+    /// # Errors
+    /// Lists the hosts that clash or would become invalid.
+    pub fn fit_hosts(&self, network: &Network) -> Result<Renumbered, NetworkRefusal> {
         lookup::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, network)?;
         renumber::plan(&self.hosts, self.cluster.network.as_deref(), network)
     }
@@ -180,7 +191,7 @@ impl Machine {
     }
 
     /// Releases what retired pools, truncated pools and former partners hold, as sessions acknowledge the change, and
-    /// the ranges left by clean stops. Cheap when nothing is pending.
+    /// the ranges left by ended sessions. Cheap when nothing is pending.
     pub(super) fn settle(&mut self, out: &mut Applied) {
         let mut budget = STEP_MAX;
         if cleanup::settle_pools(&mut self.reclaimer(), &mut budget, out) {
@@ -188,7 +199,7 @@ impl Machine {
             self.session_writer().schedule_sessions();
         }
         former_partners::settle_former_partners(&mut self.session_writer(), &mut budget, out);
-        self.session_writer().release_remaining_ranges(&mut budget, out);
+        self.session_writer().withdraw_remaining_ranges(&mut budget, out);
         self.pools.more_to_settle = budget == 0;
     }
 
@@ -198,19 +209,9 @@ impl Machine {
     pub fn renumbered_hosts(&self, written: &v1::Network) -> Vec<[Arc<Host>; 2]> {
         let has_suffixes = self.hosts.with_suffixes().next().is_some()
             || written.hosts.iter().any(|host| !host.suffixes.is_empty());
-        let preview = |old| {
-            let mut concrete =
-                rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, written).ok()?;
-            clear_ids(&mut concrete);
-            Some(renumber::preview(&self.hosts, old, &Network::from_wire(&concrete).ok()?))
-        };
+        let preview =
+            |old| Some(renumber::preview(&self.hosts, old, &Network::from_wire(&self.expand(written)).ok()?));
         self.cluster.network.as_deref().filter(|_| has_suffixes).and_then(preview).unwrap_or_default()
-    }
-
-    /// Whether a configuration, with its defaults filled in, is the same as the active one.
-    #[must_use]
-    pub fn is_active(&self, wire: &v1::Network) -> bool {
-        versions::is_active(&self.cluster, wire)
     }
 
     /// The files from which a retained version was applied, if they are stored.
@@ -219,22 +220,11 @@ impl Machine {
         self.cluster.versions.get(&version)?.source.as_ref()
     }
 
-    /// Checks whether a configuration may be proposed, ignoring its version. It must have its defaults filled in,
-    /// pass `Network::accept`, and be consistent after expansion. This is stricter than applying, which must accept
-    /// anything that an earlier release logged.
-    ///
-    /// # Errors
-    /// Lists the problems found.
-    pub fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
-        let mut concrete = rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, wire)?;
-        let mut unnumbered = wire.clone();
-        clear_ids(&mut unnumbered);
-        let mut network = Network::accept(&unnumbered).map_err(invalid)?;
-        if wire.auto.is_some() {
-            // The store assigns ids itself, by name.
-            clear_ids(&mut concrete);
-            network = Network::from_wire(&concrete).map_err(invalid)?;
-        }
-        lookup::check_store_hosts(&self.cluster, &self.hosts, &network, &self.fit_hosts(&network)?)
+    /// The concrete form of a valid configuration, without ids.
+    #[must_use]
+    pub fn expand(&self, written: &v1::Network) -> v1::Network {
+        let mut concrete = rebalance::expand_valid(&self.cluster, &self.sessions, &self.pools, written);
+        clear_ids(&mut concrete);
+        concrete
     }
 }

@@ -219,6 +219,13 @@ impl Machine {
         })
     }
 
+    /// The numbers of a session's open and closed ranges.
+    #[must_use]
+    pub fn range_counts(&self, epoch: Epoch) -> (u64, u64) {
+        let owner = self.ranges.of_owner(epoch);
+        (owner.open, owner.closed)
+    }
+
     /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
     pub(crate) fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
         self.ranges.owned_above(after).filter_map(|range| {
@@ -261,26 +268,23 @@ impl Machine {
     }
 
     /// The reservations that overlap with an address or prefix.
-    pub fn reservations_at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Reservation>> {
+    pub fn reservations_at(&self, prefix: Prefix) -> impl Iterator<Item = &Reservation> {
         self.reservations.at(prefix)
     }
 
     /// The reservation of exactly this address or prefix.
     #[must_use]
-    pub fn reservation(&self, prefix: Prefix) -> Option<&Arc<Reservation>> {
+    pub fn reservation(&self, prefix: Prefix) -> Option<&Reservation> {
         self.reservations.shared(prefix)
     }
 
     /// Reservations after `after`, in order. Read them in chunks to avoid holding the lock for long.
-    pub fn reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+    pub fn reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
         self.reservations.above(after)
     }
 
     /// Like [`Self::reservations_above`], but only those waiting to start, change clients or end.
-    pub fn waiting_reservations_above(
-        &self,
-        after: Option<Prefix>,
-    ) -> impl Iterator<Item = &Arc<Reservation>> {
+    pub fn waiting_reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
         self.reservations.waiting_above(after)
     }
 
@@ -326,8 +330,18 @@ impl Machine {
     }
 
     /// Store-managed hosts starting at a row number.
-    pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
-        self.hosts.range(number..)
+    pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Host>)> {
+        self.hosts.rows_from(number)
+    }
+
+    /// Includes the shapes of the keys of all store-managed hosts other than answers to lookups.
+    pub(crate) fn host_shapes(&self) -> Vec<u8> {
+        self.hosts.shapes()
+    }
+
+    /// The answer to a lookup that has this alias.
+    pub(crate) fn answer_with_alias(&self, alias: &HostKey) -> Option<&Arc<Host>> {
+        self.hosts.with_alias(alias)
     }
 
     /// Whether sessions have hosts or reservations to load.

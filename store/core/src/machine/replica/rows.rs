@@ -87,8 +87,8 @@ impl Machine {
             .chain(self.registrations.keys().map(|k| RowKey::Registration(*k)))
             .chain(self.ranges.granted_before.spans().map(|(first, _)| RowKey::GrantedBefore(first)))
             .chain(self.cluster.versions.keys().map(|k| RowKey::Version(*k)))
-            .chain(self.hosts.keys().map(|k| RowKey::Host(*k)))
-            .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)))
+            .chain(self.hosts.rows_from(0).map(|(number, _)| RowKey::Host(number)))
+            .chain(self.reservations.iter().map(|record| RowKey::Reservation(record.shared.prefix)))
             .chain([RowKey::Handover])
             .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
@@ -146,7 +146,7 @@ impl Machine {
                 v1::QuarantineRow { until_ms: self.leases.quarantines.get(&prefix)?.as_millis() }
                     .encode_to_vec()
             }
-            RowKey::Host(number) => self.hosts.get(&number)?.encode_to_vec(),
+            RowKey::Host(number) => self.hosts.get(number)?.encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
         })
     }
@@ -204,7 +204,6 @@ impl Machine {
 
     pub fn finish_loading(&mut self) {
         self.hosts.finish_loading();
-        self.reservations.finish_loading();
         // During a restore, the final bootstrap command builds the indexes.
         if !self.cluster.restoring {
             self.rebuild_indexes();

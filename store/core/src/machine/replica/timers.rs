@@ -5,6 +5,7 @@ use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::leases::{free_deadline, lease_deadline};
 use crate::machine::rules::leases::writer;
+use crate::machine::rules::sessions::ranges::has_ranges_to_withdraw;
 use crate::machine::rules::{registrations, unconfirmed};
 use crate::machine::tables::{Timer, Timers};
 use leasehold_proto::time::ClusterTime;
@@ -13,7 +14,11 @@ impl Machine {
     /// When the state machine next has work due. The leader must then propose a batch, even an empty one.
     #[must_use]
     pub fn next_due(&self) -> Option<ClusterTime> {
-        let deadline = if self.leases.more_to_free || self.pools.more_to_settle {
+        let has_ranges_left = self
+            .sessions
+            .iter()
+            .any(|(epoch, session)| has_ranges_to_withdraw(&self.ranges, *epoch, session));
+        let deadline = if self.leases.more_to_free || self.pools.more_to_settle || has_ranges_left {
             Some(self.cluster.time)
         } else {
             self.timers
@@ -55,12 +60,14 @@ impl Machine {
                 }
                 continue;
             }
-            fired += usize::from(match timer {
+            fired += match timer {
                 Timer::Session(epoch) => self.session_writer().session_due(epoch, out),
-                Timer::Lease(prefix) => self.lease_writer().lease_due(prefix, out),
-                Timer::Free(prefix) => self.reclaimer().free_due(prefix, out),
-                Timer::Registration(address) => self.registrar().registration_due(address.to_bits(), out),
-            });
+                Timer::Lease(prefix) => self.lease_writer().lease_due(prefix, out).into(),
+                Timer::Free(prefix) => self.reclaimer().free_due(prefix, out).into(),
+                Timer::Registration(address) => {
+                    self.registrar().registration_due(address.to_bits(), out).into()
+                }
+            };
         }
     }
 

@@ -60,12 +60,12 @@ pub(crate) fn mark_restored(
         changed.into_iter().for_each(|prefix| cluster.touch(RowKey::Lease(prefix)));
     }
     // A port reservation and a waiting one change clients without any change to the hosts.
-    let doubtful = reservations.values().filter(|record| {
+    let doubtful = reservations.iter().filter(|record| {
         let is_vouched_for = evidence.same_hosts && !record.is_port() && record.wait.is_none();
         !(is_vouched_for && record.shared.confirmation.is_confirmed() || is_off(Mechanism::UnconfirmedHosts))
     });
     for mut record in doubtful.cloned().collect::<Vec<_>>() {
-        let shared = record.shared_mut();
+        let shared = &mut record.shared;
         let lease = shared.lease.clone().or_else(|| leases.get(&shared.prefix));
         shared.confirmation = doubt(shared.confirmation, lease.as_deref());
         reservations.put_silently(record);
@@ -97,7 +97,7 @@ pub(crate) fn vouch_for_reservations(
     let step: Vec<Prefix> = reservations.above(vouch.after).take(STEP_MAX).map(|r| r.prefix).collect();
     for prefix in &step {
         let Some(mut record) = reservations.get(prefix).cloned() else { continue };
-        record.shared_mut().confirmation = match record.shared.confirmation {
+        record.shared.confirmation = match record.shared.confirmation {
             Confirmation::Confirmed | Confirmation::Disputed => continue,
             _ if vouch.same_network && !record.is_port() && record.wait.is_none() => Confirmation::Confirmed,
             Confirmation::Outdated if vouch.trust_renewals => Confirmation::Restored,
@@ -133,7 +133,7 @@ fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
 fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out: &mut Applied) {
     let record = reservations.get(&prefix).filter(|record| !record.shared.confirmation.is_confirmed());
     if let Some(mut record) = record.cloned() {
-        record.shared_mut().confirmation = Confirmation::Confirmed;
+        record.shared.confirmation = Confirmation::Confirmed;
         reservations.put(record, out);
     }
 }

@@ -1,47 +1,91 @@
 //! The table of store-managed hosts. Hosts from the network file are kept in the network.
 
-use super::records::Records;
-use leasehold_proto::host::{Host, HostIndex, HostKey};
+use leasehold_proto::host::{Host, HostIndex, HostKey, HostName};
 use leasehold_proto::lookup::AnswerKeys;
+use leasehold_proto::sorted_table::{Keyed, SortedTable};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, Deref};
+use std::ops::Bound;
 use std::sync::Arc;
 
-/// Dereferences to a map by row number.
+/// A host and the number of its row.
+#[derive(Debug)]
+struct ByNumber(u64, Arc<Host>);
+
+impl Keyed for ByNumber {
+    type Key = u64;
+
+    fn key(&self) -> &u64 {
+        &self.0
+    }
+}
+
+#[derive(Debug)]
+struct ByName(u64, Arc<Host>);
+
+impl Keyed for ByName {
+    type Key = HostName;
+
+    fn key(&self) -> &HostName {
+        &self.1.name
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct HostTable {
-    records: Records<u64, Arc<Host>>,
+    records: SortedTable<ByNumber>,
+    /// The rows that were added or removed since [`HostTable::take_changed`].
+    changed: BTreeSet<u64>,
     /// The rows read before [`HostTable::finish_loading`].
     loading: Vec<(u64, Arc<Host>)>,
     by_hostname: BTreeSet<(Box<str>, u64)>,
     /// The hostnames of the hosts that the current entry removed or replaced. Their DNS records are checked afterwards.
     pub(crate) released_hostnames: BTreeSet<String>,
-    by_name: BTreeMap<Arc<str>, u64>,
+    by_name: SortedTable<ByName>,
     by_key: HostIndex,
+    /// The shapes of the keys indexed so far, without those of answers to lookups. Not replicated.
+    shapes: BTreeSet<u8>,
     /// Without answers to lookups.
-    with_suffixes: BTreeSet<Arc<str>>,
+    with_suffixes: BTreeSet<HostName>,
     /// The keys of answers, each after its alias.
     aliases: BTreeSet<(Box<[u8]>, Option<HostKey>)>,
     answers_by_link: BTreeMap<Box<str>, usize>,
 }
 
-impl Deref for HostTable {
-    type Target = BTreeMap<u64, Arc<Host>>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.records
-    }
-}
-
 impl HostTable {
+    pub(crate) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// The host in a row.
+    pub(crate) fn get(&self, number: u64) -> Option<&Arc<Host>> {
+        Some(&self.records.get(&number)?.1)
+    }
+
+    /// The hosts and their row numbers, from this row on.
+    pub(crate) fn rows_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Host>)> {
+        self.records.iter_from(Bound::Included(&number)).map(|ByNumber(number, host)| (*number, host))
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<Host>> {
+        self.records.iter().map(|record| &record.1)
+    }
+
+    pub(crate) fn shapes(&self) -> Vec<u8> {
+        self.shapes.iter().copied().collect()
+    }
+
     /// The hosts with this [`Host::hostname`].
     pub(crate) fn with_hostname(&self, hostname: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
         let found = self.by_hostname.range((Box::from(hostname), 0)..=(Box::from(hostname), u64::MAX));
-        found.filter_map(|(_, number)| self.records.get(number))
+        found.filter_map(|(_, number)| self.get(*number))
     }
 
     pub(crate) fn named(&self, name: &str) -> Option<&Arc<Host>> {
-        self.records.get(self.by_name.get(name)?)
+        Some(&self.by_name.get(name)?.1)
     }
 
     pub(crate) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
@@ -50,12 +94,13 @@ impl HostTable {
 
     /// The stored answer to a client's lookup.
     pub(crate) fn answer(&self, keys: &AnswerKeys) -> Option<&Arc<Host>> {
-        let by_alias = || {
-            let alias = keys.alias.as_ref()?.as_bytes();
-            let (found, key) = self.aliases.range((Box::from(alias), None)..).next()?;
-            if **found == *alias { self.with_key(key.as_ref()?) } else { None }
-        };
+        let by_alias = || self.with_alias(keys.alias.as_ref()?);
         self.with_key(&keys.key).or_else(by_alias).filter(|host| host.answer().is_some())
+    }
+
+    pub(crate) fn with_alias(&self, alias: &HostKey) -> Option<&Arc<Host>> {
+        let (found, key) = self.aliases.range((Box::from(alias.as_bytes()), None)..).next()?;
+        if **found == *alias.as_bytes() { self.with_key(key.as_ref()?) } else { None }
     }
 
     pub(crate) fn has_answers(&self) -> bool {
@@ -72,14 +117,16 @@ impl HostTable {
 
     /// Adds a host. Its name and key must be unique.
     pub(crate) fn add(&mut self, host: Arc<Host>) {
-        let number = self.records.keys().next_back().map_or(0, |last| last + 1);
+        let number = self.records.iter().next_back().map_or(0, |last| last.0 + 1);
         self.index(number, &host);
-        self.records.insert(number, host);
+        self.records.append(ByNumber(number, host));
+        self.changed.insert(number);
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Host>> {
-        let number = self.by_name.remove(name)?;
-        let host = self.records.remove(&number)?;
+        let ByName(number, host) = self.by_name.remove(name)?;
+        self.records.remove(&number);
+        self.changed.insert(number);
         if let Some(hostname) = host.hostname() {
             self.by_hostname.remove(&(hostname.as_str().into(), number));
             self.released_hostnames.insert(hostname);
@@ -108,22 +155,29 @@ impl HostTable {
             let (mut names, mut hostnames) = (Vec::with_capacity(hosts.len()), Vec::new());
             self.by_key = HostIndex::with_capacity(hosts.len());
             for (number, host) in &hosts {
-                names.push((Arc::clone(&host.name), *number));
+                names.push((first_bytes(&host.name), ByName(*number, Arc::clone(host))));
                 hostnames.extend(host.hostname().map(|hostname| (hostname.into_boxed_str(), *number)));
                 self.index_key_and_suffixes(host);
             }
-            names.sort_by_cached_key(|(name, _)| first_bytes(name));
+            names.sort_unstable_by(|one, other| {
+                one.0.cmp(&other.0).then_with(|| one.1.key().cmp(other.1.key()))
+            });
+            for (_, record) in names {
+                self.by_name.append(record);
+            }
             hostnames.sort_by_cached_key(|(hostname, _)| first_bytes(hostname));
-            (self.by_name, self.by_hostname) = (names.into_iter().collect(), hostnames.into_iter().collect());
+            self.by_hostname = hostnames.into_iter().collect();
         } else {
             hosts.iter().for_each(|(number, host)| self.index(*number, host));
         }
-        self.records.load_all(hosts);
+        for (number, host) in hosts {
+            self.records.append(ByNumber(number, host));
+        }
     }
 
     fn index(&mut self, number: u64, host: &Arc<Host>) {
         self.by_hostname.extend(host.hostname().map(|hostname| (hostname.into(), number)));
-        self.by_name.insert(Arc::clone(&host.name), number);
+        self.by_name.insert(ByName(number, Arc::clone(host)));
         self.index_key_and_suffixes(host);
     }
 
@@ -133,30 +187,32 @@ impl HostTable {
             if !answer.alias.is_empty() {
                 self.aliases.insert((answer.alias[..].into(), Some(host.key.clone())));
             }
-        } else if !host.settings().suffixes.is_empty() {
-            self.with_suffixes.insert(Arc::clone(&host.name));
+        } else {
+            self.shapes.extend(host.key.variants().map(|key| key.shape()));
+            if !host.settings().suffixes.is_empty() {
+                self.with_suffixes.insert(host.name.clone());
+            }
         }
         self.by_key.insert(host, ());
     }
 
     /// Checks that the indexes have one entry per name and key.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let keys = self.records.values().flat_map(|host| host.key.variants()).count();
+        let keys = self.values().flat_map(|host| host.key.variants()).count();
         let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(), keys];
         consistent.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<u64> {
-        self.records.take_changed()
+        std::mem::take(&mut self.changed)
     }
 
     pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
-        let after = self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
-        after.filter_map(|(_, number)| self.get(number))
+        self.by_name.iter_from(Bound::Excluded(name)).map(|record| &record.1)
     }
 }
 
-/// Orders most names without a cache miss per comparison. Collecting them into a tree orders the rest.
+/// Orders most names without a cache miss per comparison.
 fn first_bytes(name: &str) -> [u64; 3] {
     let mut words = [[0; 8]; 3];
     words.as_flattened_mut().iter_mut().zip(name.bytes()).for_each(|(to, byte)| *to = byte);

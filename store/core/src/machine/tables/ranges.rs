@@ -79,8 +79,28 @@ pub(crate) struct RangeTable {
     owned: BTreeSet<RangeId>,
     by_owner: BTreeSet<(Epoch, RangeId)>,
     pools: BTreeMap<PoolId, PoolRanges>,
+    owners: BTreeMap<Epoch, OwnerRanges>,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
     pub(crate) granted_before: AddressSpans,
+}
+
+/// The ranges of one session.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct OwnerRanges {
+    pub(crate) open: u64,
+    pub(crate) closed: u64,
+    /// No open range comes before this one. It only shortens searches, and may differ between replicas.
+    open_from: Option<RangeId>,
+}
+
+impl OwnerRanges {
+    fn update(&mut self, range: RangeId, is_open: bool, added: bool) {
+        let count = if is_open { &mut self.open } else { &mut self.closed };
+        *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        if is_open && added && self.open_from.is_none_or(|from| range < from) {
+            self.open_from = Some(range);
+        }
+    }
 }
 
 /// The ranges of one pool generation.
@@ -188,6 +208,11 @@ impl RangeTable {
         let Some(state) = self.records.get(&range).copied() else { return };
         self.pools.entry(range.pool).or_default().update(range.index, state.used, added);
         if let Some(owner) = state.owner() {
+            let counts = self.owners.entry(owner).or_default();
+            counts.update(range, state.used == RangeUse::Granted(owner), added);
+            if counts.open + counts.closed == 0 {
+                self.owners.remove(&owner);
+            }
             if added {
                 self.owned.insert(range);
                 self.by_owner.insert((owner, range));
@@ -200,6 +225,29 @@ impl RangeTable {
 
     pub(crate) fn of_pool(&self, pool: PoolId) -> &PoolRanges {
         self.pools.get(&pool).unwrap_or(&NO_RANGES)
+    }
+
+    pub(crate) fn of_owner(&self, owner: Epoch) -> OwnerRanges {
+        self.owners.get(&owner).copied().unwrap_or_default()
+    }
+
+    /// A session's first open ranges. Repeated calls do not scan the closed ones again.
+    pub(crate) fn first_open(&mut self, owner: Epoch, limit: usize) -> Vec<RangeId> {
+        let Some(counts) = self.owners.get_mut(&owner).filter(|counts| counts.open > 0) else {
+            return Vec::new();
+        };
+        let mut open = Vec::new();
+        let from = counts.open_from.unwrap_or(RangeId { pool: PoolId(0), index: 0 });
+        for (other, range) in self.by_owner.range((owner, from)..) {
+            if *other != owner || open.len() == limit {
+                break;
+            }
+            if self.records.get(range).is_some_and(|state| state.used == RangeUse::Granted(owner)) {
+                open.push(*range);
+            }
+        }
+        counts.open_from = open.first().copied().or(counts.open_from);
+        open
     }
 
     /// Drops the indexes of a pool that has no ranges left.
@@ -279,7 +327,12 @@ impl RangeTable {
         for (range, state) in self.records.iter() {
             rebuilt.set(*range, *state);
         }
-        if rebuilt.owned != self.owned || rebuilt.by_owner != self.by_owner {
+        let counts =
+            |table: &Self| Vec::from_iter(table.owners.iter().map(|(owner, n)| (*owner, n.open, n.closed)));
+        if counts(&rebuilt) != counts(self)
+            || rebuilt.owned != self.owned
+            || rebuilt.by_owner != self.by_owner
+        {
             return Err("the index of owners does not match the ranges".to_owned());
         }
         match rebuilt

@@ -31,12 +31,6 @@ impl<K: Copy + Ord, V> Records<K, V> {
         self.changed.insert(key);
     }
 
-    /// Like [`Records::insert`], but returns the previous record.
-    pub(crate) fn replace(&mut self, key: K, record: V) -> Option<V> {
-        self.changed.insert(key);
-        self.records.insert(key, record)
-    }
-
     /// Returns the record and marks it as changed, whether or not the caller modifies it.
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let record = self.records.get_mut(key)?;
@@ -53,15 +47,6 @@ impl<K: Copy + Ord, V> Records<K, V> {
     /// Inserts a record loaded from disk, without marking it as changed.
     pub(crate) fn load(&mut self, key: K, record: V) {
         self.records.insert(key, record);
-    }
-
-    /// Loads many records. Into an empty map, this is faster than loading each and leaves no half-empty nodes.
-    pub(crate) fn load_all(&mut self, records: Vec<(K, V)>) {
-        if self.records.is_empty() {
-            self.records = records.into_iter().collect();
-        } else {
-            self.records.extend(records);
-        }
     }
 
     /// Returns a record that is still being loaded, without marking it as changed.

@@ -3,10 +3,10 @@
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::host::{Access, FixedBounds, Reservation};
 use leasehold_proto::lease::Confirmation;
+use leasehold_proto::sorted_table::Keyed;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1;
-use std::sync::Arc;
 
 /// No link has this id.
 pub(crate) const ANY_LINK: LinkId = LinkId(0);
@@ -14,7 +14,7 @@ pub(crate) const ANY_LINK: LinkId = LinkId(0);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReservationRecord {
     /// The part sent to frontends.
-    pub(crate) shared: Arc<Reservation>,
+    pub(crate) shared: Reservation,
     /// The link of its host, or of its last host if the reservation is ending. [`ANY_LINK`] for a roaming host.
     pub(crate) link: LinkId,
     /// Its host is identified by its line, so any client that matches may take it over.
@@ -51,6 +51,14 @@ pub(crate) struct FormerLeases {
     pub(crate) is_overridden: bool,
 }
 
+impl Keyed for ReservationRecord {
+    type Key = Prefix;
+
+    fn key(&self) -> &Prefix {
+        &self.shared.prefix
+    }
+}
+
 impl ReservationRecord {
     /// A record without a host, withdrawn from the pools at log index `since`.
     pub(crate) fn new(prefix: Prefix, link: LinkId, since: LogIndex) -> Self {
@@ -65,17 +73,13 @@ impl ReservationRecord {
         };
         let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
         Self {
-            shared: Arc::new(shared),
+            shared,
             link,
             is_by_line: false,
             assigned_since: None,
             wait: Some(Box::new(wait)),
             contender: None,
         }
-    }
-
-    pub(crate) fn shared_mut(&mut self) -> &mut Reservation {
-        Arc::make_mut(&mut self.shared)
     }
 
     /// Sets which clients may get the reserved address, from log index `at` on.
@@ -86,14 +90,14 @@ impl ReservationRecord {
             Access::Nobody | Access::Paused(_) => false,
         };
         self.assigned_since = self.assigned_since.or(is_assignable.then_some(at));
-        self.shared_mut().access = access;
+        self.shared.access = access;
     }
 
     /// Closes the reservation to all clients and starts waiting for outstanding promises.
     pub(crate) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
         self.allow(Access::Nobody, at);
         self.contender = None;
-        let before = std::mem::replace(&mut self.shared_mut().since, at);
+        let before = std::mem::replace(&mut self.shared.since, at);
         let wait = self.wait.get_or_insert_default();
         let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
         let since = wait.former.map_or(before, |former| former.since);
@@ -157,7 +161,7 @@ impl ReservationRecord {
             }))
         };
         Ok(Self {
-            shared: Arc::new(Reservation::decode(&row.reservation)?),
+            shared: Reservation::decode(&row.reservation)?,
             link: LinkId(row.link),
             is_by_line: row.by_line,
             assigned_since: row.given_since.map(LogIndex),

@@ -1,6 +1,5 @@
 //! The reservation table, and the scan rounds that check waiting reservations.
 
-use super::records::Records;
 use super::reservation_record::ReservationRecord;
 use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience};
@@ -8,10 +7,11 @@ use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::host::{Access, FixedBounds, HostEvent, PrefixLengths, Reservation};
 use leasehold_proto::lease::{Confirmation, Lease};
 use leasehold_proto::session::StoreEvent;
+use leasehold_proto::sorted_table::SortedTable;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LogIndex, Prefix};
 use leasehold_proto::v1;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +19,12 @@ use std::time::Duration;
 /// The pause between two rounds, per waiting reservation. Rounds then take about 1 % of the time.
 const PAUSE_PER_RESERVATION: Duration = Duration::from_micros(100);
 
-/// Dereferences to a map by prefix. Two reservations overlap only while one is ending.
+/// Dereferences to a read-only table. Two reservations overlap only while one is ending.
 #[derive(Debug, Default)]
 pub(crate) struct ReservationTable {
-    records: Records<Prefix, ReservationRecord>,
-    /// The rows read before [`ReservationTable::finish_loading`].
-    loading: Vec<(Prefix, ReservationRecord)>,
+    records: SortedTable<ReservationRecord>,
+    /// The records that were changed, added or removed since [`ReservationTable::take_changed`].
+    changed: BTreeSet<Prefix>,
     lengths: PrefixLengths,
     waiting: BTreeSet<Prefix>,
     unconfirmed: BTreeSet<(Confirmation, Prefix)>,
@@ -43,7 +43,7 @@ pub(crate) struct ReservationTable {
 }
 
 impl Deref for ReservationTable {
-    type Target = BTreeMap<Prefix, ReservationRecord>;
+    type Target = SortedTable<ReservationRecord>;
 
     fn deref(&self) -> &Self::Target {
         &self.records
@@ -53,15 +53,19 @@ impl Deref for ReservationTable {
 impl ReservationTable {
     /// Stores a record and notifies all sessions.
     pub(crate) fn put(&mut self, record: ReservationRecord, out: &mut Applied) {
-        out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Reservation(Arc::clone(&record.shared))));
+        out.emit(
+            Audience::Everyone,
+            StoreEvent::Host(HostEvent::Reservation(Arc::new(record.shared.clone()))),
+        );
         self.put_silently(record);
     }
 
     /// Stores a record without notifying sessions.
     pub(crate) fn put_silently(&mut self, record: ReservationRecord) {
         self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
-        let (new, is_waiting) = (Arc::clone(&record.shared), record.is_waiting());
-        match self.records.replace(new.prefix, record) {
+        let (new, is_waiting) = (record.shared.clone(), record.is_waiting());
+        self.changed.insert(new.prefix);
+        match self.records.append(record) {
             Some(old) => self.unindex(&old),
             None => {
                 self.lengths.add(new.prefix);
@@ -73,6 +77,7 @@ impl ReservationTable {
 
     pub(crate) fn remove(&mut self, prefix: Prefix, out: &mut Applied) {
         if let Some(old) = self.records.remove(&prefix) {
+            self.changed.insert(prefix);
             self.lengths.remove(prefix);
             self.unindex(&old);
             out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::ReservationEnded(prefix)));
@@ -81,7 +86,7 @@ impl ReservationTable {
 
     /// Drops the index entries of a replaced or removed record, and saves its fixed lease.
     fn unindex(&mut self, old: &ReservationRecord) {
-        let Reservation { prefix, confirmation, ref lease, .. } = *old.shared;
+        let Reservation { prefix, confirmation, ref lease, .. } = old.shared;
         self.waiting.remove(&prefix);
         self.unconfirmed.remove(&(confirmation, prefix));
         if let Some(lease) = lease {
@@ -122,10 +127,8 @@ impl ReservationTable {
     pub(crate) fn intersecting(&self, first: u128, last: u128) -> impl Iterator<Item = &ReservationRecord> {
         let around =
             self.lengths.enclosing(Prefix::address(first)).filter_map(|outer| self.records.get(&outer));
-        // An upper bound would cost a second search.
-        let inside =
-            self.records.range(Prefix::address(first)..).take_while(move |(at, _)| at.bits() <= last);
-        around.chain(inside.map(|(_, record)| record))
+        let inside = self.records.iter_from(Bound::Included(&Prefix::address(first)));
+        around.chain(inside.take_while(move |record| record.shared.prefix.bits() <= last))
     }
 
     pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &ReservationRecord> {
@@ -205,21 +208,16 @@ impl ReservationTable {
         Ok(())
     }
 
-    /// Reads a row. The record is visible after [`ReservationTable::finish_loading`].
     pub(crate) fn load(&mut self, row: v1::ReservationRow) -> Result<(), ConvertError> {
         let record = ReservationRecord::from_row(&row)?;
-        if self.records.contains_key(&record.shared.prefix) {
+        if self.records.get(&record.shared.prefix).is_some() {
             self.waiting.remove(&record.shared.prefix);
         } else {
             self.lengths.add(record.shared.prefix);
         }
         self.index(&record.shared, record.is_waiting());
-        self.loading.push((record.shared.prefix, record));
+        self.records.append(record);
         Ok(())
-    }
-
-    pub(crate) fn finish_loading(&mut self) {
-        self.records.load_all(std::mem::take(&mut self.loading));
     }
 
     /// Clears the old cluster's sessions and log indexes from a restored record.
@@ -233,7 +231,7 @@ impl ReservationTable {
             // A client may have claimed it after the export.
             record.stop(applied, ClusterTime::ZERO);
         }
-        let shared = record.shared_mut();
+        let shared = &mut record.shared;
         if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {
             lease.created = if lease.created < shared.since { LogIndex(0) } else { applied };
             (lease.epoch, lease.version, lease.others_version) = (Epoch::NONE, applied, LogIndex(0));
@@ -246,36 +244,36 @@ impl ReservationTable {
     /// Checks the indexes and `bounds_max` against the records.
     pub(crate) fn check(&self) -> Result<(), String> {
         let mut lengths = PrefixLengths::default();
-        self.keys().for_each(|prefix| lengths.add(*prefix));
-        let waiting = self.values().filter(|record| record.is_waiting()).map(|record| &record.shared.prefix);
+        self.iter().for_each(|record| lengths.add(record.shared.prefix));
+        let waiting = self.iter().filter(|record| record.is_waiting()).map(|record| &record.shared.prefix);
         let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
         let consistent = lengths == self.lengths
             && waiting.eq(&self.waiting)
-            && self.values().all(|r| is_covered(r.shared.bounds));
+            && self.iter().all(|r| is_covered(r.shared.bounds));
         consistent
             .then_some(())
             .ok_or_else(|| "the indexes of reservations do not fit the records".to_owned())
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<Prefix> {
-        self.records.take_changed()
+        std::mem::take(&mut self.changed)
     }
 
     /// The reservations that overlap `prefix`, as sent to frontends.
-    pub(crate) fn at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Reservation>> {
+    pub(crate) fn at(&self, prefix: Prefix) -> impl Iterator<Item = &Reservation> {
         self.overlapping(prefix).map(|record| &record.shared)
     }
 
     /// The reservation of exactly this prefix, as sent to frontends.
-    pub(crate) fn shared(&self, prefix: Prefix) -> Option<&Arc<Reservation>> {
+    pub(crate) fn shared(&self, prefix: Prefix) -> Option<&Reservation> {
         self.get(&prefix).map(|record| &record.shared)
     }
 
-    pub(crate) fn above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
-        self.range(above(after)).map(|(_, record)| &record.shared)
+    pub(crate) fn above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
+        self.iter_from(above(after).0.as_ref()).map(|record| &record.shared)
     }
 
-    pub(crate) fn waiting_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+    pub(crate) fn waiting_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
         self.waiting.range(above(after)).filter_map(|prefix| self.shared(*prefix))
     }
 

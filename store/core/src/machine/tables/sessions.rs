@@ -3,7 +3,7 @@
 use super::records::Records;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, RelationshipId, UpdateSeq};
+use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, RangeId, RelationshipId, UpdateSeq};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -26,6 +26,8 @@ pub(crate) struct Session {
     /// Working sets with a lower version are outdated (R12). `None` if the session was opened in a format that did
     /// not record this.
     pub(crate) working_set_version: Option<u64>,
+    /// The ranges in which its terminated process may have unreported leases. Set until the others are freed (R12).
+    pub(crate) working_set: Option<BTreeSet<RangeId>>,
     /// A batch from its journal was applied, so delayed batches from its process are ignored (R12).
     pub(crate) journal_accepted: bool,
     /// Cluster time of the last extension.
@@ -60,6 +62,7 @@ impl Session {
             applied_sequence: UpdateSeq(0),
             applied_nonce: 0,
             working_set_version: None,
+            working_set: None,
             journal_accepted: false,
             extended_at: now,
             acked_index: LogIndex(0),
@@ -110,6 +113,10 @@ impl Session {
             told_at_ms: self.last_batch_at.as_millis(),
             applied_nonce: self.applied_nonce,
             working_set_version: self.working_set_version,
+            working_set: self
+                .working_set
+                .as_ref()
+                .map(|set| v1::RangeList { ranges: set.iter().map(|range| (*range).into()).collect() }),
             journal_accepted: self.journal_accepted,
             terminated_index: self.terminated_index.0,
         }
@@ -121,6 +128,7 @@ impl Session {
             applied_sequence: UpdateSeq(row.applied_sequence),
             applied_nonce: row.applied_nonce,
             working_set_version: row.working_set_version,
+            working_set: row.working_set.as_ref().map(|set| set.ranges.iter().map(RangeId::from).collect()),
             journal_accepted: row.journal_accepted,
             terminated_index: LogIndex(row.terminated_index),
             extended_at: ClusterTime::from_millis(row.extended_at_ms),
@@ -213,11 +221,6 @@ impl SessionTable {
         frontend: &'a FrontendId,
     ) -> impl Iterator<Item = RelationshipId> {
         self.relationships.iter().filter(|(_, m)| m.frontends.contains_key(frontend)).map(|(r, _)| *r)
-    }
-
-    /// The sessions that stopped cleanly.
-    pub(crate) fn closed(&self) -> Vec<Epoch> {
-        self.iter().filter(|(_, session)| session.closed).map(|(epoch, _)| *epoch).collect()
     }
 
     pub(crate) fn of_frontend(&self, frontend: &FrontendId) -> Vec<Epoch> {

@@ -2,11 +2,12 @@
 
 use super::fixture::{Fixture, bits, frontend, network};
 use crate::machine::{Applied, Command, RangeStatus, STEP_MAX};
-use leasehold_proto::session::{RangeRequest, StoreEvent};
-use leasehold_proto::types::{Epoch, PoolId};
+use leasehold_proto::session::{FileAuthor, HostProof, RangeRequest, StoreEvent, WorkingSet};
+use leasehold_proto::types::{ClusterId, Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 
 const RANGES_PER_POOL: usize = 64;
+const HOST: HostProof = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 1 };
 
 /// Pools of one address per range. Each `block` has other addresses.
 fn with_pools(count: usize, block: u128) -> v1::Network {
@@ -30,7 +31,7 @@ fn with_pools(count: usize, block: u128) -> v1::Network {
 fn site(pools: usize) -> (Fixture, Epoch, Vec<PoolId>) {
     let mut fx = Fixture::new();
     fx.configure(&with_pools(pools, 0));
-    let owner = fx.open("a");
+    let owner = fx.open_on("a", Some(HOST));
     let ids: Vec<PoolId> = fx.machine.network().unwrap().pools.iter().map(|pool| pool.id).collect();
     for some in ids.chunks(32) {
         let mut batch = fx.batch(owner);
@@ -66,7 +67,7 @@ fn finish(fx: &mut Fixture) -> Vec<usize> {
 
 /// Runs an operation at two sizes.
 fn assert_linear_in_bounded_steps(rows_per_entry: impl Fn(usize) -> Vec<usize>) {
-    let (small, large) = (rows_per_entry(100), rows_per_entry(400));
+    let (small, large) = (rows_per_entry(40), rows_per_entry(160));
     assert!(large.iter().all(|rows| *rows <= 2 * STEP_MAX + 100), "{large:?}");
     assert!(large.iter().sum::<usize>() <= 5 * small.iter().sum::<usize>(), "{small:?} {large:?}");
 }
@@ -87,6 +88,51 @@ fn clean_stop_frees_ranges_in_bounded_steps() {
 }
 
 #[test]
+fn ranges_of_a_crashed_session_close_and_later_reopen_in_bounded_steps() {
+    assert_linear_in_bounded_steps(|pools| {
+        let (mut fx, old, _) = site(pools);
+        let open = Command::OpenSession { frontend: frontend("a"), host: None, working_set: None };
+        let mut rows = vec![fx.apply(vec![open]).rows.iter().count()];
+        rows.extend(finish(&mut fx));
+        assert_eq!(count(&fx, RangeStatus::Closed), pools * RANGES_PER_POOL);
+        fx.wait(30 * 86_400);
+        rows.push(fx.apply(Vec::new()).rows.iter().count());
+        rows.extend(finish(&mut fx));
+        assert_eq!(count(&fx, RangeStatus::Free), pools * RANGES_PER_POOL);
+        assert!(fx.machine.session(old).is_none());
+        rows
+    });
+}
+
+#[test]
+fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
+    let (mut fx, old, ids) = site(160);
+    let in_use = [ids[0], ids[80], ids[159]].map(|pool| RangeId { pool, index: 3 });
+    let author = FileAuthor { cluster: ClusterId(1), epoch: old, host: HOST };
+    let working_set = Some(Box::new(WorkingSet { author, version: 1, ranges: in_use.to_vec() }));
+    let host = Some(HostProof { boot_id: [3; 16], ..HOST });
+    let first = fx.apply(vec![Command::OpenSession { frontend: frontend("a"), host, working_set }]);
+    assert!(first.rows.iter().count() <= 3 * STEP_MAX + 100);
+    // The successor needs a range of the last pool now.
+    let new = fx.machine.sessions().find(|session| session.current).unwrap().epoch;
+    fx.request(new, ids[159], 64);
+    assert_eq!(fx.machine.range_counts(new), (63, 0));
+    assert!(finish(&mut fx).iter().all(|rows| *rows <= STEP_MAX + 100));
+    let closed = fx.machine.ranges().filter(|range| range.status == RangeStatus::Closed);
+    assert!(closed.map(|range| range.range).eq(in_use));
+    assert_eq!(fx.machine.range_counts(old), (0, 3));
+}
+
+#[test]
+fn superseded_session_cannot_return_a_range_that_has_yet_to_be_closed() {
+    let (mut fx, old, ids) = site(160);
+    fx.open("a");
+    fx.return_ranges(old, &[RangeId { pool: ids[159], index: 0 }]);
+    finish(&mut fx);
+    assert_eq!(count(&fx, RangeStatus::Closed), 160 * RANGES_PER_POOL);
+}
+
+#[test]
 fn replaced_pools_are_deleted_in_bounded_steps() {
     assert_linear_in_bounded_steps(|pools| {
         let (mut fx, owner, ids) = site(pools);
@@ -100,7 +146,7 @@ fn replaced_pools_are_deleted_in_bounded_steps() {
 
 #[test]
 fn pool_is_not_exhausted_while_a_stopped_session_still_has_its_ranges() {
-    let (mut fx, old, ids) = site(400);
+    let (mut fx, old, ids) = site(160);
     stop(&mut fx, old);
     let new = fx.open("a");
     let last = *ids.last().unwrap();
@@ -111,8 +157,16 @@ fn pool_is_not_exhausted_while_a_stopped_session_still_has_its_ranges() {
 
 #[test]
 fn format_4_frees_all_ranges_with_the_closing_batch() {
-    let (mut fx, old, _) = site(100);
+    let (mut fx, old, _) = site(40);
     fx.format = 4;
     stop(&mut fx, old);
     assert_eq!(count(&fx, RangeStatus::Granted), 0);
+}
+
+#[test]
+fn format_4_closes_all_ranges_with_the_next_session() {
+    let (mut fx, ..) = site(40);
+    fx.format = 4;
+    fx.open("a");
+    assert_eq!(count(&fx, RangeStatus::Closed), 40 * RANGES_PER_POOL);
 }

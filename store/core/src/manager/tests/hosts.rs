@@ -3,8 +3,8 @@
 use super::world::{World, id, name};
 use crate::machine::{Bootstrap, Command, Machine, OldRows};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::HostEvent;
-use leasehold_proto::session::{FromStore, Handover, Hello, RefusalReason, StoreEvent, ToStore};
+use leasehold_proto::host::{HostEvent, HostKey};
+use leasehold_proto::session::{FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
@@ -67,6 +67,24 @@ fn r10_load_sends_hosts_and_reservations_before_ranges() {
 }
 
 #[test]
+fn r10_host_and_its_reservation_are_sent_on_request_during_a_load() {
+    let mut w = World::new();
+    put(&mut w, 1..=20);
+    w.hello(id(1), "fe-a", None);
+    w.commit();
+    let last = w.machine.host_named("h20").unwrap().clone();
+    let has_shape = |message: &FromStore| matches!(message, FromStore::Load(chunk) if chunk.host_shapes == Some(vec![last.key.shape()]));
+    assert!(w.take(id(1)).iter().any(has_shape));
+    let tag = v1::QueryTag { client: 1, message: 2 };
+    let keys = vec![HostKey::from_bytes(&[1, 1, b'x']).unwrap(), last.key.clone()];
+    w.send(id(1), ToStore::HostRequest { tag, keys });
+    let reservation = w.machine.reservation(World::address(20)).unwrap().clone();
+    let hosts = vec![HostEvent::Host(last), HostEvent::Reservation(reservation.into())];
+    let expected = FromStore::Load(LoadChunk { hosts, host_request: Some(tag), ..Default::default() });
+    assert!(w.take(id(1)).contains(&expected));
+}
+
+#[test]
 fn r10_edits_between_load_chunks_are_not_missed() {
     let mut w = World::new();
     put(&mut w, 11..=26);
@@ -96,7 +114,7 @@ fn r10_edits_between_load_chunks_are_not_missed() {
     }
     assert_eq!((hosts.len(), reservations.len()), (16, 16));
     assert!(hosts.iter().all(|(key, host)| w.machine.host_with(key) == Some(host)));
-    assert!(reservations.values().eq(w.machine.reservations_above(None)));
+    assert!(reservations.values().map(AsRef::as_ref).eq(w.machine.reservations_above(None)));
 }
 
 #[test]

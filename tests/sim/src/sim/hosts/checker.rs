@@ -40,7 +40,7 @@ impl World {
             && self.known_to(slot).any(|r| r.prefix.kind() == prefix.kind() && self.is_open_to(client, r));
         // docs/design/safety.md#r10-reservations
         let committed = self.store.reference.reservation(prefix);
-        if (is_unknown || is_foreign) && committed.is_some_and(|r| is_own(r)) {
+        if (is_unknown || is_foreign) && committed.is_some_and(is_own) {
             self.counts.fixed_withdrawn_unread += 1;
             return true;
         }

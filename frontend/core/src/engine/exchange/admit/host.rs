@@ -7,9 +7,11 @@ use super::line;
 use crate::codec::{ClientMessage, Discard, RelayChain, RelayLevel};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::leases::Leases;
-use leasehold_proto::host::{Host, KeyField};
-use leasehold_proto::line::PSEUDO_DUID_TYPE;
+use leasehold_proto::host::{Host, HostKey, KeyField, KeyFields};
+use leasehold_proto::line::{Line, PSEUDO_DUID_TYPE};
+use leasehold_proto::lookup::AnswerKeys;
 use leasehold_proto::network::Link;
+use leasehold_proto::session::HOST_KEYS_MAX;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
@@ -22,10 +24,52 @@ pub(crate) fn find(
     sender: Sender<'_, '_>,
     iaids: impl Iterator<Item = u32> + Clone,
 ) -> Result<Option<Arc<Host>>, Discard> {
-    let hosts =
-        leases.fixed().hosts().filter(|_| !leases.is_handing_over()).ok_or(Discard::NoConfiguration)?;
+    let hosts = leases.fixed().hosts().ok_or(Discard::NoConfiguration)?;
+    if hosts.is_empty() {
+        return Ok(None);
+    }
+    let found = try_fields(link, sender, |fields, link_layers, is_by_value| {
+        let host = hosts.find(fields, link_layers, iaids.clone())?;
+        (!is_by_value || line::is_known_by_value(host)).then_some(host)
+    });
+    Ok(found.cloned())
+}
+
+/// Every key under which the sender could have a host or an answer to a lookup.
+#[cold]
+pub(crate) fn keys_of(
+    leases: &Leases,
+    link: &Link,
+    sender: Sender<'_, '_>,
+    line: Option<&Line>,
+) -> Vec<HostKey> {
+    let mut keys = Vec::new();
+    try_fields(link, sender, |fields, link_layers, _| {
+        let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
+        leases.fixed().hosts()?.try_keys(fields, link_layers, iaids, |key| {
+            keys.extend(HostKey::from_bytes(key));
+            (keys.len() > HOST_KEYS_MAX).then_some(())
+        })
+    });
+    if link.lookup.is_some()
+        && let Some(answer) = sender.message.client_id.and_then(|duid| AnswerKeys::new(link, duid, line))
+    {
+        keys.push(answer.key);
+        keys.extend(answer.alias);
+    }
+    keys
+}
+
+/// Calls `visit` with the sender's key fields and link-layer addresses, until it returns something. On a link with
+/// `identify_by`, a first call has the line's value in place of the DUID, and `true`.
+#[inline]
+fn try_fields<T>(
+    link: &Link,
+    sender: Sender<'_, '_>,
+    mut visit: impl FnMut(KeyFields<'_>, &[&[u8]], bool) -> Option<T>,
+) -> Option<T> {
     let Sender { message, relay, packet } = sender;
-    let Some(duid) = message.client_id.filter(|_| !hosts.is_empty()) else { return Ok(None) };
+    let duid = message.client_id?;
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |key: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
         levels.iter().rev().find_map(key).unwrap_or_default()
@@ -46,10 +90,8 @@ pub(crate) fn find(
             let pseudo_duid = [&PSEUDO_DUID_TYPE, &line.value[..]].concat();
             let mut key = key;
             key[KeyField::Duid as usize] = &pseudo_duid;
-            if let Some(host) =
-                hosts.find(key, &[], iaids.clone()).filter(|host| line::is_known_by_value(host))
-            {
-                return Ok(Some(Arc::clone(host)));
+            if let Some(found) = visit(key, &[], true) {
+                return Some(found);
             }
         }
         // A client cannot claim a line by its DUID.
@@ -59,17 +101,13 @@ pub(crate) fn find(
     }
     // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
     if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
-        return Ok(hosts
-            .find(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])], iaids)
-            .cloned());
+        return visit(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])], false);
     }
     let from_address =
         link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
     // The other sources still count, because wireless bridges and ND proxies substitute their own address.
     let direct = sender.direct_link_layer();
-    Ok(hosts
-        .find(key, &[direct.as_slice().as_flattened(), &from_address, &link_layer_in_duid(duid)], iaids)
-        .cloned())
+    visit(key, &[direct.as_slice().as_flattened(), &from_address, &link_layer_in_duid(duid)], false)
 }
 
 /// The sender's MAC address, from the most reliable source.

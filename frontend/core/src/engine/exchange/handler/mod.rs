@@ -5,6 +5,7 @@
 mod answer;
 mod reconfigure;
 mod select;
+mod starting;
 mod steps;
 mod trace_event;
 mod trigger;

@@ -141,6 +141,9 @@ impl<'e> Handler<'e> {
         identity: &ClientIdentity<'_>,
         trigger: Trigger<'_>,
     ) -> Result<Option<ClientProfile>, Discard> {
+        if self.hold_while_starting(location.link(), sender, identity, trigger)? {
+            return Ok(None);
+        }
         let topology = location.topology;
         let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
         let host = host::find(self.leases, location.link(), sender, iaids)?;

@@ -100,6 +100,9 @@ pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
         WaitReason::Lookup(_) => {
             ("look-up", "leases are still loading; looking up this client in the store".to_owned())
         }
+        WaitReason::Store => {
+            ("lookup", "waiting for the store, because the frontend is starting or recovering".to_owned())
+        }
         WaitReason::Answer => ("outside-system", "waiting for the link's lookup".to_owned()),
         WaitReason::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
         WaitReason::Partner(Deferral { hold: Hold::Contested, partner: Some(partner), .. }) => {

@@ -8,7 +8,7 @@ use leasehold_proto::types::PoolId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trigger<'t> {
     Arrived,
-    /// An outside system has answered, or has not in time. The responder rule has yet to be applied.
+    /// An outside system or the store has answered, or has not in time. The responder rule has yet to be applied.
     Admitted,
     /// The responder rule held it. Either the hold has expired, or the rule's inputs have changed.
     Deferred {

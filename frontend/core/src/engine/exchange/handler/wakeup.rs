@@ -51,6 +51,15 @@ impl Handler<'_> {
         }
     }
 
+    /// Resumes a message that waited for its client's host or for a handover.
+    pub(crate) fn on_may_admit(&mut self, message: u64) {
+        if let Some((_, WaitReason::Store)) = self.exchange.hold_queue.find(message)
+            && let Some(serial) = self.exchange.hold_queue.serial_of(message)
+        {
+            self.exchange.wakeups.push_back((Wakeup::Answers, serial..serial + 1));
+        }
+    }
+
     /// Re-evaluates deferred messages, because a new configuration may change the responder.
     pub(crate) fn on_network_change(&mut self) {
         self.wake(Wakeup::Deferred { partner: None, link: None });
@@ -97,7 +106,7 @@ impl Handler<'_> {
             let trigger = match message.waiting {
                 WaitReason::Partner(ref deferral) => Trigger::Deferred { deferral, expired: true },
                 WaitReason::Lookup(_) => Trigger::LookedUp,
-                WaitReason::Answer => Trigger::Admitted,
+                WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
                 WaitReason::Decision(_) => Trigger::Undecided,
                 WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout { is_decided },
             };
@@ -184,7 +193,7 @@ impl Handler<'_> {
                             Trigger::RangeGranted { is_decided: *is_decided }
                         }
                         WaitReason::Lookup(_) => Trigger::LookedUp,
-                        WaitReason::Answer => Trigger::Admitted,
+                        WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
                         WaitReason::Decision(_) => Trigger::RetryClaims,
                     };
                     let outcome = self.resume(message, trigger);

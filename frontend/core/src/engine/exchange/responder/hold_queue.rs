@@ -40,6 +40,8 @@ pub(crate) enum WaitReason {
     Lookup(u64),
     /// Waiting for the answer of an outside system.
     Answer,
+    /// For the client's host during a load, or its leases during a handover.
+    Store,
     /// Waiting for a decision on the claims (R7) of the client with this hash.
     Decision(u64),
 }
@@ -49,7 +51,7 @@ impl WaitReason {
         match self {
             Self::Partner(deferral) => deferral.hold.duration(),
             Self::Range { .. } => RANGE_TIMEOUT,
-            Self::Lookup(_) | Self::Answer | Self::Decision(_) => HOLD_TIMEOUT,
+            Self::Lookup(_) | Self::Answer | Self::Store | Self::Decision(_) => HOLD_TIMEOUT,
         }
     }
 }
@@ -90,7 +92,7 @@ impl Wakeup {
             (Self::CaughtUp, WaitReason::Partner(deferral)) => deferral.hold == Hold::CatchUp,
             // The partner that received the inquiry may be down, in which case an adoption is requested instead.
             (Self::Deferred { .. } | Self::Decisions, WaitReason::Decision(_))
-            | (Self::Answers, WaitReason::Answer)
+            | (Self::Answers, WaitReason::Answer | WaitReason::Store)
             | (Self::Lookups, WaitReason::Lookup(_) | WaitReason::Range { .. }) => true,
             (Self::Ranges(pool), WaitReason::Range { pools, .. }) => pools.contains(&Some(*pool)),
             _ => false,

@@ -1,13 +1,13 @@
 //! Hosts and their fixed leases (R10).
 
-use super::fixture::{EPOCH, network, options, prefix, validated};
+use super::fixture::{ADDRESSES, EPOCH, frontend, network, options, prefix, validated};
 use super::message::{DUID, OTHER_DUID, Response, relayed};
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
 use leasehold_proto::host::{Access, FixedBounds, HostEvent, Reservation};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{FromStore, LoadChunk, StoreEvent, ToStore, Welcome};
-use leasehold_proto::types::{Duid, Epoch, LogIndex};
+use leasehold_proto::session::{FromStore, LoadChunk, RangeRecord, StoreEvent, ToStore, Welcome};
+use leasehold_proto::types::{Duid, Epoch, LogIndex, RangeId};
 use leasehold_proto::v1;
 use std::sync::Arc;
 
@@ -236,6 +236,70 @@ fn r10_new_session_waits_for_hosts_and_drops_removed_ones() {
     assert_eq!(probe(&mut fx), None);
     fx.apply(FromStore::Load(LoadChunk { hosts_done: true, ..Default::default() }));
     assert_eq!(probe(&mut fx), Some(false));
+}
+
+/// Answers the pending host requests with these events, and the lookups of leases with none.
+fn answer_requests(fx: &mut Fixture, hosts: &[HostEvent]) -> Vec<Response> {
+    let mut answers = Vec::new();
+    for _ in 0..2 {
+        for message in std::mem::take(&mut fx.to_store) {
+            answers.extend(match message {
+                ToStore::HostRequest { tag, .. } => {
+                    let chunk =
+                        LoadChunk { hosts: hosts.to_vec(), host_request: Some(tag), ..Default::default() };
+                    fx.apply(FromStore::Load(chunk))
+                }
+                ToStore::Lookup { link, duid } => {
+                    fx.apply(FromStore::Lookup { link, duid, leases: vec![], index: LogIndex(fx.index) })
+                }
+                _ => Vec::new(),
+            });
+        }
+        answers.extend(fx.wait(0));
+    }
+    answers
+}
+
+#[test]
+fn r10_new_session_requests_a_clients_host_while_it_loads() {
+    let printer: Arc<leasehold_proto::host::Host> = Arc::new((&host(DUID, &[OUTSIDE])).try_into().unwrap());
+    let reservation = Reservation {
+        prefix: prefix(OUTSIDE),
+        host: Some(printer.key.clone()),
+        access: Access::Open,
+        confirmation: Default::default(),
+        since: LogIndex(5),
+        bounds: FixedBounds::from_wire(AUTONOMY_MS, 4000),
+        lease: None,
+    };
+    let events = [HostEvent::Host(Arc::clone(&printer)), HostEvent::Reservation(reservation.into())];
+    // The previous session knew the host too. Without events, the store has removed it since.
+    for (events, is_fixed) in [(&events[..], true), (&[][..], false)] {
+        let mut fx = with_host(&host(DUID, &[OUTSIDE]));
+        reload(&mut fx, EPOCH + 1);
+        fx.apply(FromStore::Load(LoadChunk {
+            host_shapes: Some(vec![printer.key.shape()]),
+            ..Default::default()
+        }));
+        fx.commit();
+        fx.event(StoreEvent::Range(RangeRecord {
+            range: RangeId { pool: ADDRESSES, index: 0 },
+            owner: Epoch(EPOCH + 1),
+            frontend: Some(frontend("fe-a")),
+            closed: false,
+            fresh: true,
+            replaced: false,
+        }));
+        fx.liveness("fe-b", false);
+        assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
+        let is_requested = |message: &ToStore| matches!(message, ToStore::HostRequest { keys, .. } if *keys == [printer.key.clone()]);
+        assert!(fx.to_store.iter().any(is_requested));
+        let offer = answer_requests(&mut fx, events).pop().unwrap().na().one();
+        assert_eq!(offer == prefix(OUTSIDE), is_fixed);
+        let reply =
+            fx.send(Msg::request().na(1, &[&offer.to_string()])).expect("the host is requested only once");
+        assert_eq!(reply.na().one(), offer);
+    }
 }
 
 #[test]

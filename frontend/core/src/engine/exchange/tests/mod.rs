@@ -19,6 +19,7 @@ mod fixed;
 mod fixed_interfaces;
 mod fixed_shared_link;
 mod fixture;
+mod handover;
 mod hostile;
 mod hostile_relays;
 mod inquiry;

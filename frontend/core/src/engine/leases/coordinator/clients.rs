@@ -8,9 +8,11 @@ use crate::engine::leases::api::{
 };
 use crate::engine::leases::claims::ClaimedLease;
 use crate::engine::leases::effects::ReplyEffects;
+use crate::engine::leases::handover::{HandoverState, client_of};
 use crate::engine::leases::journal::RangeUse;
 use crate::engine::leases::records::{NewAssignment, Record};
 use leasehold_proto::host::Host;
+use leasehold_proto::host::HostKey;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, StoredExtra, UpdateKind};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::network::Limits;
@@ -19,6 +21,7 @@ use leasehold_proto::session::Inquiry;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::{LinkId, PoolId, Prefix};
 use leasehold_proto::v1::NameState;
+use leasehold_proto::v1::QueryTag;
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -125,9 +128,14 @@ impl Leases {
     }
 
     fn allocator<'a>(&'a self, effects: &'a ReplyEffects) -> Allocator<'a> {
-        let knows_reservations = self.fixed.knows_reservations();
-        let working_ranges = &self.working_ranges;
-        Allocator { session: &self.session, table: &self.table, working_ranges, effects, knows_reservations }
+        Allocator {
+            session: &self.session,
+            table: &self.table,
+            working_ranges: &self.working_ranges,
+            effects,
+            knows_reservations: self.fixed.allows_new_leases(),
+            is_handing_over: self.handover.is_pending(),
+        }
     }
 
     /// What [`Leases::extend`] would return, without recording it.
@@ -546,6 +554,37 @@ impl Leases {
         }
         let now = self.session.cluster_time_at_most(now).ok_or(NoRegistration::Unavailable)?;
         self.table.register(now, link, duid, address, valid, extra)
+    }
+
+    /// Requests hosts ahead of the load. Returns whether a `Notification::MayAdmit` will follow.
+    pub(crate) fn request_hosts(&mut self, tag: QueryTag, keys: Vec<HostKey>) -> bool {
+        self.session.is_connected() && self.fixed.requests.add(tag, keys)
+    }
+
+    /// Whether a client that lists these leases can be answered during a handover. If not, and `message` is the key of
+    /// a message that can be held, its leases are handed over next.
+    #[cold]
+    pub(crate) fn admit_during_handover(
+        &mut self,
+        duid: &[u8],
+        listed: &[Prefix],
+        is_renewal: bool,
+        message: Option<u64>,
+    ) -> HandoverState {
+        let (table, session) = (&self.table, &self.session);
+        if is_renewal
+            && self.fixed.knows_reservations()
+            && self.handover.admit_renewal(table.records(), duid, listed)
+        {
+            return HandoverState::Ready;
+        }
+        // The store already has the reservations, and has granted the ranges itself.
+        let unknown = listed.iter().copied().filter(|prefix| {
+            !table.records().is_reserved(*prefix) && table.owner_of(session, *prefix) != Owner::Me
+        });
+        let client = client_of(table.records(), duid);
+        let may_wait = session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
+        self.handover.admit(client, unknown, message.filter(|_| may_wait))
     }
 
     /// See `Lookups::lookup_pending_or_request`.

@@ -127,7 +127,7 @@ impl Leases {
         self.session.is_autonomous(self.table.network(), now, pool)
     }
 
-    /// Whether the state of a lost cluster is on its way to the store. No client may be answered meanwhile.
+    /// Whether the state of a lost cluster is on its way to the store.
     #[inline]
     pub(crate) fn is_handing_over(&self) -> bool {
         self.handover.is_pending()

@@ -145,13 +145,13 @@ impl Leases {
                 self.session.mark_superseded(self.session.events_read(), notifications)
             }
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
-                // A session that was still handing over has promised nothing.
+                // If the session was still handing over, the earlier snapshot has more than this one would.
                 let (kept, room) = (&self.handover.kept, self.limits.updates_per_batch_max);
                 if !self.handover.is_pending()
                     && let Some(snapshot) =
                         Snapshot::take(&self.session, &self.table, &self.fixed, kept, now, room)
                 {
-                    self.handover.save(snapshot);
+                    self.handover.save(snapshot, self.table.records());
                 }
                 self.replace_session(Epoch::NONE);
             }
@@ -177,12 +177,7 @@ impl Leases {
     }
 
     fn apply_chunk(&mut self, now: LocalTime, chunk: &LoadChunk, notifications: &mut Vec<Notification>) {
-        for event in &chunk.hosts {
-            self.fixed.apply_host_event(&mut self.table, event, notifications);
-        }
-        if chunk.hosts_done {
-            self.fixed.finish_host_load(&mut self.table);
-        }
+        self.fixed.apply_chunk(&mut self.table, chunk, notifications);
         for lease in &chunk.leases {
             self.table.apply_lease(&self.session, lease);
         }
@@ -356,7 +351,7 @@ impl Leases {
         self.table.ranges_mut().finish_batch(now, batch);
         self.fixed.finish_batch(&batch.fixed);
         if batch.handover.is_some() {
-            self.handover.on_part_applied();
+            self.handover.on_part_applied(notifications);
         }
         if batch.closing {
             self.session.on_closed();

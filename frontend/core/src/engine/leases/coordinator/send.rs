@@ -31,6 +31,7 @@ impl Leases {
             return;
         }
         self.lookups.drain(out);
+        self.fixed.requests.drain(out);
         // Inquiries must precede their batch.
         self.claims.inquiries.drain(now, out);
         while let Some(batch) = self.next_batch(now) {
@@ -195,7 +196,7 @@ impl Leases {
     }
 
     fn may_request_ranges(&self) -> bool {
-        self.session.is_in_service() && !self.handover.is_pending()
+        self.session.is_in_service() && self.handover.has_sent_hosts()
     }
 
     /// Chooses the ranges that the next batch returns, and stops assigning from them.

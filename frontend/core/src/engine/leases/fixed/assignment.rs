@@ -180,7 +180,7 @@ impl Fixed {
         let last =
             session.time().extended_from().filter(|_| session.may_extend(now) && !session.is_superseded())?;
         match self.freshness {
-            Freshness::Current => Some(last),
+            Freshness::Current | Freshness::OnRequest => Some(last),
             Freshness::Outdated { extended_from } => extended_from,
             Freshness::None => None,
         }

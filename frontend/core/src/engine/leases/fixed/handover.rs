@@ -30,9 +30,7 @@ impl Fixed {
             .flat_map(|batch| &batch.fixed)
             .filter(|update| update.kind == UpdateKind::Promise);
         let sent: BTreeMap<_, _> = sent.map(|update| (update.prefix, update)).collect();
-        let known = &table.records().reservations;
-        let mut all: Vec<Reservation> =
-            known.in_order().iter().filter_map(|prefix| known.get(*prefix)).cloned().collect();
+        let mut all: Vec<Reservation> = table.records().reservations.in_order().cloned().collect();
         for reservation in &mut all {
             let promise = self
                 .unreported
@@ -69,6 +67,10 @@ impl Fixed {
         let Some((key, network)) = reservation.host.as_ref().zip(table.network().network()) else {
             return false;
         };
+        // During the first load, some reservations are left over from an earlier session.
+        if self.is_partial() {
+            return false;
+        }
         let is_in_bounds = |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
         let is_by_line = self.hosts.with_key(key).is_some_and(|host| network.is_identified_by_line(host));
         let is_served = match key.link() {

@@ -17,12 +17,14 @@ pub(crate) struct Hosts {
     by_alias: BTreeMap<HostKey, HostKey>,
     /// The shapes of all keys ever added, in ascending order of precedence.
     shapes: Vec<u8>,
+    /// While set, the store's hosts from other loads than this one are hidden, because they may be outdated.
+    pub(super) only_from: Option<u32>,
 }
 
 impl Hosts {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.from_file.is_empty() && self.from_store.is_empty()
+        self.from_file.is_empty() && self.from_store.is_empty() && self.only_from.is_none()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -36,6 +38,19 @@ impl Hosts {
         link_layers: &[&[u8]],
         iaids: impl Iterator<Item = u32> + Clone,
     ) -> Option<&Arc<Host>> {
+        self.try_keys(fields, link_layers, iaids, |key| {
+            self.from_file.get(key).or_else(|| self.stored(key)).filter(|host| host.answer().is_none())
+        })
+    }
+
+    /// Calls `visit` with each key that could match, best first, until it returns something.
+    pub(crate) fn try_keys<T>(
+        &self,
+        fields: KeyFields<'_>,
+        link_layers: &[&[u8]],
+        iaids: impl Iterator<Item = u32> + Clone,
+        mut visit: impl FnMut(&[u8]) -> Option<T>,
+    ) -> Option<T> {
         let mut key = SmallVec::<[u8; 256]>::new();
         let mut look_up = |shape: u8, link_layer: &[u8], iaid: &[u8]| {
             let mut fields = fields;
@@ -46,10 +61,7 @@ impl Hosts {
             }
             key.clear();
             HostKey::write(shape, &fields, |part| key.extend_from_slice(part));
-            self.from_file
-                .get(&key)
-                .or_else(|| self.from_store.get(&key))
-                .filter(|host| host.answer().is_none())
+            visit(&key)
         };
         self.shapes.iter().rev().find_map(|&shape| {
             let link_layers = if KeyField::LinkLayer.is_in(shape) { link_layers } else { &[&[] as &[u8]] };
@@ -63,10 +75,15 @@ impl Hosts {
         })
     }
 
+    fn stored(&self, key: &[u8]) -> Option<&Arc<Host>> {
+        let (host, load) = self.from_store.get_with_value(key)?;
+        self.only_from.is_none_or(|only| only == load).then_some(host)
+    }
+
     /// The stored answer to a client's lookup.
     pub(crate) fn answer(&self, keys: &AnswerKeys) -> Option<&Arc<Host>> {
-        let by_alias = || self.from_store.get(self.by_alias.get(keys.alias.as_ref()?)?.as_bytes());
-        self.from_store.get(keys.key.as_bytes()).or_else(by_alias).filter(|host| host.answer().is_some())
+        let by_alias = || self.stored(self.by_alias.get(keys.alias.as_ref()?)?.as_bytes());
+        self.stored(keys.key.as_bytes()).or_else(by_alias).filter(|host| host.answer().is_some())
     }
 
     pub(super) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
@@ -81,7 +98,7 @@ impl Hosts {
     pub(super) fn set_file_hosts(&mut self, hosts: &[Arc<Host>]) {
         self.from_file = HostIndex::with_capacity(hosts.len());
         for host in hosts {
-            self.add_shapes(&host.key);
+            self.add_shapes_of(&host.key);
             self.from_file.insert(host, ());
         }
     }
@@ -92,7 +109,7 @@ impl Hosts {
             Some(answer) => {
                 self.by_alias.extend(HostKey::from_bytes(&answer.alias).zip(Some(host.key.clone())))
             }
-            None => self.add_shapes(&host.key),
+            None => self.add_shapes_of(&host.key),
         }
         self.from_store.insert(host, load);
     }
@@ -117,11 +134,15 @@ impl Hosts {
         self.by_alias.retain(|_, key| self.from_store.get(key.as_bytes()).is_some());
     }
 
-    fn add_shapes(&mut self, key: &HostKey) {
+    fn add_shapes_of(&mut self, key: &HostKey) {
         if !self.shapes.contains(&key.shape()) {
-            self.shapes.extend(key.variants().map(|variant| variant.shape()));
-            self.shapes.sort_unstable_by_key(|shape| HostKey::precedence(*shape));
-            self.shapes.dedup();
+            self.add_shapes(key.variants().map(|variant| variant.shape()));
         }
+    }
+
+    pub(super) fn add_shapes(&mut self, shapes: impl Iterator<Item = u8>) {
+        self.shapes.extend(shapes);
+        self.shapes.sort_unstable_by_key(|shape| HostKey::precedence(*shape));
+        self.shapes.dedup();
     }
 }

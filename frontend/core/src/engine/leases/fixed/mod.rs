@@ -4,6 +4,7 @@ mod assignment;
 mod claims;
 mod handover;
 mod hosts;
+mod requests;
 mod unreported;
 mod withdrawn;
 
@@ -12,13 +13,13 @@ use super::records::Records;
 use super::session::Session;
 use super::table::LeaseTable;
 use hosts::Hosts;
-use leasehold_proto::host::{Access, HostEvent};
+use leasehold_proto::host::{Access, HostEvent, Reservation};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
+use leasehold_proto::session::LoadChunk;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, Prefix};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// How current this session's hosts and reservations are.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -30,12 +31,17 @@ enum Freshness {
     Outdated { extended_from: Option<LocalTime> },
     /// A new session is loading them and cannot recognise hosts yet.
     None,
+    /// Like `None`, but the store sends single hosts on request. Ranges that never had a record can be used.
+    OnRequest,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Fixed {
     hosts: Hosts,
     freshness: Freshness,
+    pub(super) requests: requests::HostRequests,
+    /// The current load may leave hosts and reservations of an earlier one behind.
+    is_reload: bool,
     /// Generation of the current load.
     load: u32,
     unreported: unreported::UpdateQueue,
@@ -83,32 +89,84 @@ impl Fixed {
         self.unreported.take(room)
     }
 
-    /// All hosts; `None` while a new session loads them.
+    /// The hosts, unless a new session cannot recognise any yet. See also [`Fixed::requests_while_loading`].
     #[inline]
     pub(crate) fn hosts(&self) -> Option<&Hosts> {
         (self.freshness != Freshness::None).then_some(&self.hosts)
     }
 
-    /// Whether the reservations are up to date. Pools may assign leases only if they are.
+    /// Set while [`Fixed::hosts`] is complete only for the keys that the store has been asked about.
+    #[inline]
+    pub(crate) fn requests_while_loading(&self) -> Option<&requests::HostRequests> {
+        (self.freshness == Freshness::OnRequest).then_some(&self.requests)
+    }
+
+    /// Whether a new session has yet to load all hosts and reservations.
+    fn is_partial(&self) -> bool {
+        matches!(self.freshness, Freshness::None | Freshness::OnRequest)
+    }
+
+    pub(super) fn host_count(&self) -> usize {
+        if self.is_partial() { 0 } else { self.hosts.len() }
+    }
+
+    /// R10: whether every reservation in a usable range is known. During a load, only ranges without records are
+    /// usable, and the stream brings the reservations that are added to them later.
+    pub(super) fn allows_new_leases(&self) -> bool {
+        matches!(self.freshness, Freshness::Current | Freshness::OnRequest)
+    }
+
+    /// Whether all reservations are known and up to date.
     pub(crate) fn knows_reservations(&self) -> bool {
         self.freshness == Freshness::Current
     }
 
     pub(super) fn start_host_load(&mut self, session: &Session, is_new_session: bool) {
-        self.load = self.load.wrapping_add(1);
+        (self.is_reload, self.load) = (self.load != 0, self.load.wrapping_add(1));
+        (self.requests, self.hosts.only_from) = Default::default();
         self.freshness = match self.freshness {
             _ if is_new_session => Freshness::None,
             Freshness::Current => Freshness::Outdated { extended_from: session.time().extended_from() },
+            // The next store node may be too old for requests.
+            Freshness::OnRequest => Freshness::None,
             unfinished => unfinished,
         };
     }
 
     pub(super) fn finish_host_load(&mut self, table: &mut LeaseTable) {
-        self.hosts.drop_unconfirmed(self.load);
-        for prefix in table.records().reservations.unconfirmed(self.load) {
-            table.change_reservations(prefix, |reservations| reservations.remove(prefix));
+        if self.is_reload {
+            self.hosts.drop_unconfirmed(self.load);
+            for prefix in table.records().reservations.unconfirmed(self.load) {
+                table.change_reservations(prefix, |reservations| reservations.remove(prefix));
+            }
         }
-        self.freshness = Freshness::Current;
+        (self.freshness, self.requests, self.hosts.only_from) =
+            (Freshness::Current, Default::default(), None);
+    }
+
+    /// Applies the hosts and reservations of a chunk.
+    pub(super) fn apply_chunk(
+        &mut self,
+        table: &mut LeaseTable,
+        chunk: &LoadChunk,
+        notifications: &mut Vec<Notification>,
+    ) {
+        if let Some(shapes) = &chunk.host_shapes
+            && self.freshness == Freshness::None
+        {
+            self.hosts.add_shapes(shapes.iter().copied());
+            (self.freshness, self.hosts.only_from) = (Freshness::OnRequest, Some(self.load));
+        }
+        for event in &chunk.hosts {
+            self.apply_host_event(table, event, notifications);
+        }
+        if let Some(tag) = chunk.host_request {
+            self.requests.mark_answered(tag);
+            notifications.push(Notification::MayAdmit { message: tag.message });
+        }
+        if chunk.hosts_done {
+            self.finish_host_load(table);
+        }
     }
 
     /// Applies an event from the stream or a load. Both arrive in log order, so the later one wins.
@@ -123,7 +181,9 @@ impl Fixed {
             HostEvent::Host(host) => self.hosts.put(host, load),
             HostEvent::HostRemoved(key) => self.hosts.remove(key),
             HostEvent::Reservation(new) => {
-                table.change_reservations(new.prefix, |reservations| reservations.put(Arc::clone(new), load));
+                table.change_reservations(new.prefix, |reservations| {
+                    reservations.put(Reservation::clone(new), load)
+                });
                 if let Access::Only(duid) = &new.access {
                     notifications.extend(self.claims.resolve(duid, new.prefix));
                 }

@@ -35,6 +35,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const SCAN_BUDGET: u64 = 8192;
 /// Visiting a pool costs as much as scanning this many slots.
 const SLOTS_PER_VISIT: u64 = 16;
+/// Removed pools that are freed per call.
+const POOLS_FREED_MAX: usize = 128;
 /// A batch requests or returns about this many ranges at most. The store needs a few milliseconds for them.
 pub(super) const RANGES_PER_BATCH: usize = 1024;
 
@@ -71,6 +73,10 @@ pub(super) struct Ranges {
     kept: PoolQueue<ClusterTime>,
     /// Pools whose [`Supply`] needs recomputing.
     outdated: BTreeSet<PoolId>,
+    /// Removed pools. Freeing the memory of thousands at once would delay packets.
+    removed: Vec<PoolRanges>,
+    /// The current load may not confirm all ranges.
+    is_reload: bool,
 }
 
 impl Ranges {
@@ -146,6 +152,7 @@ impl Ranges {
         }
         // Removed pools leave the queues when they are checked.
         self.to_check.get_mut().extend(old.keys());
+        self.removed.extend(old.into_values());
         self.check_all();
     }
 
@@ -198,6 +205,7 @@ impl Ranges {
     /// Suspends each range until the load confirms it (R1), because ownership may have changed since the stream
     /// broke.
     pub(super) fn start_load(&mut self) {
+        self.is_reload = !self.infos.is_empty();
         self.infos.values_mut().for_each(|info| info.unconfirmed = true);
         for pool in self.pools.values_mut() {
             pool.change_all(|range| range.suspend(true));
@@ -222,7 +230,9 @@ impl Ranges {
 
     /// Completes the load, which allows previously owned ranges to be scanned.
     pub(super) fn finish_load(&mut self) {
-        self.drop_unconfirmed();
+        if self.is_reload {
+            self.drop_unconfirmed();
+        }
         self.pools.values_mut().for_each(|pool| pool.change_all(OwnedRange::finish_load));
         self.to_scan.extend(self.pools.keys());
         self.outdated.extend(self.pools.keys());
@@ -249,6 +259,7 @@ impl Ranges {
 
     /// Scans a bounded number of slots in previously owned ranges.
     pub(super) fn scan(&mut self, vacancy: &dyn Fn(Prefix) -> Vacancy) {
+        self.removed.truncate(self.removed.len().saturating_sub(POOLS_FREED_MAX));
         let mut budget = SCAN_BUDGET;
         while budget > 0
             && let Some(id) = self.to_scan.pop_first()
@@ -265,7 +276,7 @@ impl Ranges {
     }
 
     pub(super) fn is_scanning(&self) -> bool {
-        !self.to_scan.is_empty()
+        !self.to_scan.is_empty() || !self.removed.is_empty()
     }
 
     /// Records a change in a prefix's vacancy.

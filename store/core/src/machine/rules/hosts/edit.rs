@@ -91,7 +91,7 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     }
     let reserved = host.fixed.iter().flat_map(|prefix| writer.reservations.at(*prefix));
     let keys = host.key.variants().chain(reserved.filter_map(|reservation| reservation.host.clone()));
-    let names: Vec<_> = keys.filter_map(|key| Some(Arc::clone(&writer.hosts.with_key(&key)?.name))).collect();
+    let names: Vec<_> = keys.filter_map(|key| Some(writer.hosts.with_key(&key)?.name.clone())).collect();
     for name in names {
         remove_answer(writer, &name, out);
     }

@@ -120,7 +120,7 @@ fn promise_fixed(
         let link = if host.is_roaming() { update.binding.link } else { record.link };
         network.fixed_terms(host, link, update.prefix, LifetimeHint::default())
     });
-    let shared = record.shared_mut();
+    let shared = &mut record.shared;
     shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
     shared.lease = Some(Arc::new(lease));
     // A frontend serves an unconfirmed reservation only for a renewal that confirms it (R11).
@@ -137,7 +137,7 @@ fn release_fixed(
     mut record: ReservationRecord,
     state: LeaseState,
 ) -> Option<ReservationRecord> {
-    let lease = Arc::make_mut(record.shared_mut().lease.as_mut()?);
+    let lease = Arc::make_mut(record.shared.lease.as_mut()?);
     if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
         return None;
     }
@@ -160,7 +160,7 @@ fn claim(
 ) -> Option<ReservationRecord> {
     if !record.shared.confirmation.is_confirmed() {
         record.shared.lease_disputed_by(update.binding.duid.as_bytes())?;
-        record.shared_mut().confirmation = Confirmation::Disputed;
+        record.shared.confirmation = Confirmation::Disputed;
         return Some(record);
     }
     if update.base_version != record.shared.since {
@@ -181,7 +181,7 @@ fn claim(
         Some(Access::Only(last)) if last != duid && !is_in_use => hand_over(cluster, &mut record, last, duid),
         _ if cluster.format < FORMAT_CONTENDERS || !is_others => return None,
         // Frontends do not see renewals, so they cannot tell that a lease has expired.
-        _ if !is_in_use => record.shared_mut().lease = None,
+        _ if !is_in_use => record.shared.lease = None,
         _ if record.wait.is_none() => record.contender = Some(Box::new(duid)),
         _ => return None,
     }
@@ -216,14 +216,14 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
     record.assigned_since = record.assigned_since.or(Some(writer.cluster.applied));
     let lease = Arc::new(lease);
     record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, old, &lease);
-    record.shared_mut().lease = Some(lease);
+    record.shared.lease = Some(lease);
     writer.reservations.put(record, out);
 }
 
 /// Ends a fixed lease that the other server has ended or reassigned.
 pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) {
     let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return };
-    let Some(old) = record.shared_mut().lease.take() else { return };
+    let Some(old) = record.shared.lease.take() else { return };
     let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
     record_lease_change(
         writer.sessions,
@@ -249,9 +249,7 @@ pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out:
     if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
         former.is_overridden = true;
     }
-    if let Some(lease) =
-        record.shared_mut().lease.as_mut().filter(|lease| lease.state != LeaseState::Released)
-    {
+    if let Some(lease) = record.shared.lease.as_mut().filter(|lease| lease.state != LeaseState::Released) {
         let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(lease) };
         record_lease_change(
             writer.sessions,

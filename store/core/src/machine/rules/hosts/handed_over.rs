@@ -157,11 +157,11 @@ impl HostMerge<'_> {
             hold(cluster, &mut record);
         } else {
             (record.wait, record.contender, record.assigned_since) = (None, None, None);
-            record.shared_mut().lease = None;
+            record.shared.lease = None;
         }
         record.allow(old.access.clone(), cluster.applied);
         let lease = old.lease.as_deref().map(|lease| self.fixed_lease(&record, lease));
-        let shared = record.shared_mut();
+        let shared = &mut record.shared;
         let is_current = shared.confirmation.is_confirmed()
             && shared.lease.as_ref().is_some_and(|kept| kept.state == LeaseState::Active);
         if let Some(lease) =
@@ -224,5 +224,5 @@ fn is_served(record: &ReservationRecord) -> bool {
 fn hold(cluster: &Cluster, record: &mut ReservationRecord) {
     record.assigned_since.get_or_insert(cluster.applied);
     record.stop(cluster.applied, cluster.time).taken_from_pools = Some(cluster.applied);
-    record.shared_mut().lease = None;
+    record.shared.lease = None;
 }

@@ -4,14 +4,14 @@
 
 use crate::machine::outcome::NetworkRefusal;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
-use leasehold_proto::host::{Host, HostKey};
+use leasehold_proto::host::{Host, HostKey, HostName};
 use leasehold_proto::network::Network;
 use leasehold_proto::types::Prefix;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// By name, the new versions of the store's hosts whose suffixes resolve differently in a new network.
-pub(crate) type Renumbered = BTreeMap<Arc<str>, Arc<Host>>;
+pub type Renumbered = BTreeMap<HostName, Arc<Host>>;
 
 /// Maximum hosts listed when a network is refused.
 const CLASHES_MAX: usize = 20;
@@ -80,13 +80,15 @@ pub(crate) fn check_file_hosts(
 /// Refuses a network that removes the link or a class of one of the store's hosts, or that does not allow the
 /// host's addresses. This looks at every host, so it runs only before a network is proposed. `renumbered` have
 /// been checked already.
-pub(crate) fn check_store_hosts(
-    cluster: &Cluster,
-    hosts: &HostTable,
+///
+/// # Errors
+/// Lists the first such hosts.
+pub fn check_store_hosts(
+    old: &Network,
+    hosts: &[Arc<Host>],
     new: &Network,
     renumbered: &Renumbered,
 ) -> Result<(), NetworkRefusal> {
-    let Some(old) = &cluster.network else { return Ok(()) };
     let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
     let keeps_links = old
         .links
@@ -129,7 +131,7 @@ pub(crate) fn check_store_hosts(
         conflict(Some(link))
     };
     let unchanged =
-        hosts.values().filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
+        hosts.iter().filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
     refuse(
         unchanged
             .filter_map(|host| Some(format!("host `{}` in the store needs {}", host.name, missing(host)?))),

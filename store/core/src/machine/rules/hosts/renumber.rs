@@ -33,7 +33,7 @@ pub(crate) fn plan(
         Some(format!("host `{}` in the store: {}", raw.name, join_errors(checked.as_ref().err()?)))
     }))?;
     let renumbered: Renumbered =
-        checked.into_iter().flatten().map(|host| (Arc::clone(&host.name), Arc::new(host))).collect();
+        checked.into_iter().flatten().map(|host| (host.name.clone(), Arc::new(host))).collect();
     let all = hosts
         .values()
         .filter(|host| host.answer().is_none())

@@ -38,7 +38,7 @@ impl HostWriter<'_> {
                 old.cloned().unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
             record.set_by_line(network.is_identified_by_line(host), self.cluster.applied);
-            let shared = record.shared_mut();
+            let shared = &mut record.shared;
             shared.host = Some(host.key.clone());
             shared.bounds = shared
                 .bounds
@@ -55,7 +55,7 @@ impl HostWriter<'_> {
         for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {
             let Some(mut record) = self.reservations.get(prefix).cloned() else { continue };
             record.stop(self.cluster.applied, self.cluster.time);
-            record.shared_mut().host = None;
+            record.shared.host = None;
             self.reservations.put(record, out);
         }
     }
@@ -133,7 +133,7 @@ impl HostWriter<'_> {
             _ => Access::Open,
         };
         record.allow(access, self.cluster.applied);
-        let shared = record.shared_mut();
+        let shared = &mut record.shared;
         shared.lease.take_if(|lease| lease.created < shared.since);
         Some(record)
     }

@@ -93,7 +93,7 @@ pub(crate) fn record_all(
 fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &mut Applied) -> bool {
     let (cluster, prefix) = (writer.cluster, lease.prefix);
     if writer.reservations.blocks(prefix) {
-        return !lease.confirmation.is_confirmed() && writer.reservations.contains_key(&prefix);
+        return !lease.confirmation.is_confirmed() && writer.reservations.get(&prefix).is_some();
     }
     if let Some(known) = &writer.leases.get(&prefix) {
         // An operator's quarantine since the restore is newer than any handover.

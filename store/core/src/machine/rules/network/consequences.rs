@@ -5,7 +5,7 @@
 //! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and clients
 //! that move because another restricted pool admits them.
 
-use super::rebalance::expand_network;
+use super::rebalance::expand_valid;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::LeaseState;
@@ -27,7 +27,7 @@ struct NewPool<'w> {
 /// By link, kind and length, in the order of addresses.
 type NewPools<'w> = BTreeMap<(&'w str, i32, u32), Vec<NewPool<'w>>>;
 
-/// The active pools whose leases would end or move to another server under this configuration.
+/// The active pools whose leases would end or move to another server under this valid configuration.
 pub(crate) fn preview(
     cluster: &Cluster,
     sessions: &SessionTable,
@@ -37,7 +37,7 @@ pub(crate) fn preview(
     written: &v1::Network,
     renumbered: &[[Arc<Host>; 2]],
 ) -> Vec<v1::PoolChange> {
-    let Ok(concrete) = expand_network(cluster, sessions, pools, written) else { return Vec::new() };
+    let concrete = expand_valid(cluster, sessions, pools, written);
     let active = pools.values().filter(|state| state.retired.is_none());
     let offers = new_pools(cluster, &concrete);
     let (same_classes, reserved) =

@@ -27,15 +27,13 @@ pub(crate) fn changes_deadlines(pools: &PoolTable, new: &Network) -> bool {
     new.pools.iter().any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))
 }
 
-/// Assigns ids and server DUIDs to a valid, concrete configuration that has no ids.
-pub(crate) fn assign_ids(
+/// Assigns the ids and server DUIDs of the links and relationships of a concrete configuration.
+pub(crate) fn number_links_and_relationships(
     cluster: &mut Cluster,
     sessions: &SessionTable,
     pools: &PoolTable,
-    ranges: &RangeTable,
-    leases: &LeaseTable,
-    mut wire: v1::Network,
-) -> Result<Network, NetworkRefusal> {
+    wire: &mut v1::Network,
+) {
     let old = cluster.network.clone();
     let former_links = former_links(cluster, pools);
     for link in &mut wire.links {
@@ -67,8 +65,16 @@ pub(crate) fn assign_ids(
             relationship.server_duid = duid.as_bytes().to_vec();
         }
     }
-    // Parse again with link and relationship ids, to compare pool generations.
-    let numbered = Network::from_wire(&wire).map_err(invalid)?;
+}
+
+/// Assigns pool ids. Links and relationships must have theirs, because they distinguish pool generations.
+pub(crate) fn number_pools(
+    cluster: &mut Cluster,
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    numbered: Network,
+) -> Result<Network, NetworkRefusal> {
     let mut by_first: BTreeMap<u128, Vec<&PoolState>> = BTreeMap::new();
     for state in pools.values() {
         by_first.entry(state.pool.geometry.first_bits()).or_default().push(state);
@@ -86,10 +92,9 @@ pub(crate) fn assign_ids(
         at_first.iter().filter(same).min_by_key(|p| p.retired.is_some()).map(|p| p.pool.id.0)
     };
     let kept: Vec<Option<u32>> = numbered.pools.iter().map(existing_id).collect();
-    for (pool, kept) in wire.pools.iter_mut().zip(kept) {
-        pool.id = kept.unwrap_or_else(|| cluster.new_id());
-    }
-    Network::from_wire(&wire).map_err(invalid)
+    let ids: Vec<PoolId> =
+        kept.into_iter().map(|kept| PoolId(kept.unwrap_or_else(|| cluster.new_id()))).collect();
+    numbered.with_pool_ids(&ids).map_err(invalid)
 }
 
 /// The ids of links that have retired pools, by name. A removed link keeps its id while any of them remains.

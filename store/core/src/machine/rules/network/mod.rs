@@ -1,5 +1,6 @@
 //! The network configuration and live changes to pools.
 //!
+//! - `acceptance`: checks a configuration before it is proposed.
 //! - `install`, `versions`: activate a configuration and keep earlier ones.
 //! - `reshape`, `cleanup`: grow, truncate and retire pools, then release what they lost.
 //! - `successors`: migrates leases to the pools that now cover them.
@@ -7,6 +8,7 @@
 //! - `rebalance`: expands `[auto]` relationships.
 //! - `consequences`: previews a change's effect on clients.
 
+pub(crate) mod acceptance;
 pub(crate) mod cleanup;
 pub(crate) mod consequences;
 pub(crate) mod install;

@@ -23,18 +23,30 @@ pub(crate) fn expand_network(
     wire: &v1::Network,
 ) -> Result<v1::Network, NetworkRefusal> {
     check_complete(wire).map_err(invalid)?;
-    if wire.auto.is_none() {
-        return Ok(wire.clone());
+    if wire.auto.is_some() {
+        let mut unnumbered = wire.clone();
+        clear_ids(&mut unnumbered);
+        Network::from_wire(&unnumbered).map_err(invalid)?;
     }
-    let mut unnumbered = wire.clone();
-    clear_ids(&mut unnumbered);
-    Network::from_wire(&unnumbered).map_err(invalid)?;
+    Ok(expand_valid(cluster, sessions, pools, wire))
+}
+
+/// Like [`expand_network`], for a network that has been validated.
+pub(crate) fn expand_valid(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    wire: &v1::Network,
+) -> v1::Network {
+    if wire.auto.is_none() {
+        return wire.clone();
+    }
     let before = cluster.network.as_ref().map(|n| n.to_wire());
     let is_even = cluster.format >= FORMAT_LEASES_FOLLOW;
     let division = if is_even { auto::Division::Even } else { auto::Division::PowersOfTwo };
-    Ok(with_candidates(cluster, sessions, pools, wire, |candidates| {
+    with_candidates(cluster, sessions, pools, wire, |candidates| {
         auto::expand(wire, before, candidates, division)
-    }))
+    })
 }
 
 pub(crate) fn next_rebalance_step(

@@ -112,10 +112,10 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
     Outcome::SourceSaved
 }
 
-/// Whether applying a completed configuration would leave the active one as it is.
-pub(crate) fn is_active(cluster: &Cluster, new: &v1::Network) -> bool {
-    let Some(active) = written_network(cluster).map(canonical) else { return false };
-    let mut new = canonical(new.clone());
+/// Whether applying a completed configuration would leave the active one as it is. `active` is that one as written.
+#[must_use]
+pub fn is_same_network(active: v1::Network, new: &v1::Network) -> bool {
+    let (active, mut new) = (canonical(active), canonical(new.clone()));
     for (new, active) in new.relationships.iter_mut().zip(&active.relationships) {
         if new.server_duid.is_empty() {
             new.server_duid.clone_from(&active.server_duid);

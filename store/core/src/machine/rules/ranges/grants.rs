@@ -9,7 +9,7 @@
 
 use super::closed::{closed_by, closed_in};
 use super::on_hold::{grant_during_wait, held_until};
-use super::ownership::{emit_range, free_range, grant_range};
+use super::ownership::{emit_range, grant_range, release_ranges_of};
 use super::random::{self, has_random_ranges};
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
 use crate::machine::format::{FORMAT_JOURNAL, FORMAT_RANGES_CHOSEN, FORMAT_RECOVERY};
@@ -46,21 +46,26 @@ pub(crate) fn grant_requested(
         return;
     }
     let mut budget = SCAN_MAX;
+    // R6: the limit on reserves counts closed ranges, so they wait until a crashed session's are all closed.
+    let is_closing = allocator.sessions.iter().any(|(other, session)| {
+        session.is_terminated() && !session.closed && allocator.ranges.of_owner(*other).open > 0
+    });
     for request in requests {
+        if request.is_spare && is_closing {
+            continue;
+        }
         release_if_needed(allocator, request.pool, out);
         grant(allocator, epoch, *request, &mut budget, out);
     }
 }
 
-/// Frees a pool's ranges that clean stops have left to later entries, if it would otherwise seem exhausted.
+/// Frees a pool's ranges that were left to later entries, if it would otherwise seem exhausted.
 fn release_if_needed(allocator: &mut RangeAllocator<'_>, pool: PoolId, out: &mut Applied) {
     if allocator.pools.get(&pool).is_none_or(|state| has_grantable_ranges(allocator.ranges, state)) {
         return;
     }
-    for epoch in allocator.sessions.closed() {
-        for range in allocator.ranges.owned_by(epoch, Some(pool)) {
-            free_range(allocator.pools, allocator.ranges, range, true, out);
-        }
+    for (epoch, session) in allocator.sessions.iter() {
+        release_ranges_of(allocator.pools, allocator.ranges, (*epoch, session), Some(pool), usize::MAX, out);
     }
 }
 

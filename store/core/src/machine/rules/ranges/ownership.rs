@@ -2,9 +2,10 @@
 
 use super::granted_before::was_granted_before;
 use crate::machine::outcome::{Applied, Audience};
-use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable};
+use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, RangeUse, Session};
+use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{RangeRecord, StoreEvent};
-use leasehold_proto::types::{Epoch, FrontendId, RangeId};
+use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
 
 pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Applied) {
     if let Some(pool) = pools.get(&record.range.pool) {
@@ -50,19 +51,31 @@ pub(crate) fn free_returned(
     }
 }
 
-/// Frees up to `limit` ranges of a session that closed cleanly, and returns how many.
+/// Frees up to `limit` of a session's ranges in which it has reported every lease, and returns how many. These are all
+/// its ranges after a clean stop, and those outside its working set after a power cut (R12).
 pub(crate) fn release_ranges_of(
     pools: &PoolTable,
     ranges: &mut RangeTable,
-    epoch: Epoch,
+    (epoch, session): (Epoch, &Session),
+    pool: Option<PoolId>,
     limit: usize,
     out: &mut Applied,
 ) -> usize {
-    let owned: Vec<RangeId> = ranges.owned_from(epoch, None).take(limit).collect();
-    for range in &owned {
+    let in_use = match &session.working_set {
+        _ if session.closed || is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some() => None,
+        Some(set) => Some(set),
+        None => return 0,
+    };
+    let owned = ranges.owned_from(epoch, pool.map(|pool| RangeId { pool, index: 0 }));
+    let unused: Vec<RangeId> =
+        owned.filter(|range| in_use.is_none_or(|set| !set.contains(range))).take(limit).collect();
+    for range in &unused {
         free_range(pools, ranges, *range, true, out);
+        if in_use.is_some() {
+            ranges.mark_reopened(*range);
+        }
     }
-    owned.len()
+    unused.len()
 }
 
 /// Removes a range's owner. `clean` means that it has reported all its leases in the range.
@@ -92,40 +105,18 @@ pub(crate) fn free_range(
     emit_range(pools, record, out);
 }
 
-/// R6: closes a session's ranges until it has fully expired.
-pub(crate) fn close_ranges_of(
-    sessions: &SessionTable,
-    pools: &PoolTable,
-    ranges: &mut RangeTable,
-    epoch: Epoch,
-    out: &mut Applied,
-) {
-    set_closed(sessions, pools, ranges, epoch, |_| true, out);
-}
-
-/// Closes all ranges of a session, or reopens them for the same session.
+/// Closes a range until its owner has fully expired (R6), or reopens it for the same owner.
 pub(crate) fn set_closed(
-    sessions: &SessionTable,
     pools: &PoolTable,
     ranges: &mut RangeTable,
-    epoch: Epoch,
-    is_closed: impl Fn(RangeId) -> bool,
+    (owner, session): (Epoch, &Session),
+    range: RangeId,
+    closed: bool,
     out: &mut Applied,
 ) {
-    let frontend = sessions.get(&epoch).map(|s| s.frontend.clone());
-    for range in ranges.owned_by(epoch, None) {
-        let Some(state) = ranges.get(&range).copied() else { continue };
-        let closed = is_closed(range);
-        let used = if closed { RangeUse::Closed(epoch) } else { RangeUse::Granted(epoch) };
-        ranges.set(range, RangeState { used, ..state });
-        let record = RangeRecord {
-            range,
-            owner: epoch,
-            frontend: frontend.clone(),
-            closed,
-            fresh: false,
-            replaced: state.replaced,
-        };
-        emit_range(pools, record, out);
-    }
+    let Some(state) = ranges.get(&range).copied() else { return };
+    let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
+    ranges.set(range, RangeState { used, ..state });
+    let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
+    emit_range(pools, RangeRecord { range, owner, frontend, closed, fresh: false, replaced }, out);
 }

@@ -1,14 +1,13 @@
 //! A session's extension, acknowledgements and clean stop, and the transitions that its timer triggers (R4).
 
 use super::eviction::{evict_if_due, eviction_time};
-use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
+use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::fixed::max_fixed_expiry;
 use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until};
-use crate::machine::rules::deadlines::sessions::{deadline_of, full_expiry, is_fully_expired, may_extend};
+use crate::machine::rules::deadlines::sessions::{deadline_of, full_expiry, may_extend};
 use crate::machine::rules::leases::reclaim::defer_lease;
 use crate::machine::rules::membership::pools_of;
-use crate::machine::rules::ranges::ownership::{close_ranges_of, free_range, release_ranges_of};
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, ReservationTable, Session, SessionTable, Timer,
     Timers,
@@ -62,28 +61,15 @@ impl SessionWriter<'_> {
         if let Some(session) = self.sessions.get_mut(epoch) {
             session.closed = true;
         }
-        let limit = if self.cluster.format >= FORMAT_GRADUAL_RELEASE { STEP_MAX } else { usize::MAX };
-        release_ranges_of(self.pools, self.ranges, epoch, limit, out);
+        self.withdraw_ranges(epoch, self.range_step(), out);
         self.rescan_for_session(epoch);
         self.schedule_session(epoch);
     }
 
-    /// Continues to free the ranges of sessions that stopped cleanly. A large site has hundreds of thousands.
-    pub(crate) fn release_remaining_ranges(&mut self, budget: &mut usize, out: &mut Applied) {
-        if self.cluster.format < FORMAT_GRADUAL_RELEASE {
-            return;
-        }
-        for epoch in self.sessions.closed() {
-            *budget -= release_ranges_of(self.pools, self.ranges, epoch, *budget, out);
-            // Its deletion waits for the last range, whichever rule frees that.
-            self.schedule_session(epoch);
-        }
-    }
-
     /// Runs a session's due transitions: ending at its deadline, reopening its ranges per pool on full expiry,
-    /// eviction if superseded, and finally deletion. Returns whether anything changed.
-    pub(crate) fn session_due(&mut self, epoch: Epoch, out: &mut Applied) -> bool {
-        let Some(session) = self.sessions.get(&epoch) else { return false };
+    /// eviction if superseded, and finally deletion. Returns how much of the entry's [`STEP_MAX`] it used.
+    pub(crate) fn session_due(&mut self, epoch: Epoch, out: &mut Applied) -> usize {
+        let Some(session) = self.sessions.get(&epoch) else { return 0 };
         let mut changed = false;
         if !session.is_terminated()
             && !session.closed
@@ -92,21 +78,26 @@ impl SessionWriter<'_> {
             if let Some(session) = self.sessions.get_mut(epoch) {
                 session.ended = true;
             }
-            close_ranges_of(self.sessions, self.pools, self.ranges, epoch, out);
+            self.withdraw_ranges(epoch, self.range_step(), out);
             // From now on it blocks ended leases as a terminated session.
             self.rescan_for_session(epoch);
             self.defer_blocked_leases();
             changed = true;
         }
-        changed |= self.reopen_expired_ranges(epoch, out);
+        let reopened = self.reopen_expired_ranges(epoch, self.range_step(), out);
+        if reopened == self.range_step() {
+            self.schedule_session(epoch);
+            return STEP_MAX;
+        }
+        changed |= reopened > 0;
         changed |= evict_if_due(self.cluster, self.sessions, self.pools, self.leases, epoch);
         if self.can_delete_session(epoch) {
             self.rescan_for_session(epoch);
             self.sessions.forget(epoch);
-            return true;
+            return 1;
         }
         self.schedule_session(epoch);
-        changed
+        usize::from(changed)
     }
 
     /// Moves ended leases that only terminated sessions still block to the timer-driven queue.
@@ -144,28 +135,6 @@ impl SessionWriter<'_> {
         for relationship in relationships {
             self.leases.rescan_relationship(relationship);
         }
-    }
-
-    /// R4: frees a session's ranges in every pool for which it has fully expired.
-    pub(crate) fn reopen_expired_ranges(&mut self, epoch: Epoch, out: &mut Applied) -> bool {
-        let mut any = false;
-        for pool in self.ranges.pools_owned_in(epoch) {
-            let expired = match (self.sessions.get(&epoch), self.pools.get(&pool)) {
-                (Some(session), Some(pool)) => {
-                    is_fully_expired(self.cluster, session, pool, ClusterTime::ZERO)
-                }
-                _ => false,
-            };
-            if !expired {
-                continue;
-            }
-            for range in self.ranges.owned_by(epoch, Some(pool)) {
-                free_range(self.pools, self.ranges, range, false, out);
-                self.activity.counters.reopened += 1;
-                any = true;
-            }
-        }
-        any
     }
 
     /// When the first of a terminated session's ranges reopens.

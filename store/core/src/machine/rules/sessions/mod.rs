@@ -5,4 +5,5 @@ pub(crate) mod former_partners;
 pub(crate) mod lifecycle;
 pub(crate) mod opening;
 pub(crate) mod predecessor;
+pub(crate) mod ranges;
 pub(crate) mod termination;

@@ -5,9 +5,7 @@ use super::lifecycle::SessionWriter;
 use super::predecessor::apply_working_set;
 use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL};
 use crate::machine::outcome::{Applied, Audience, Outcome};
-use crate::machine::rules::ranges::ownership::{close_ranges_of, release_ranges_of};
 use crate::machine::tables::Session;
-use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{HostProof, StoreEvent, WorkingSet};
 use leasehold_proto::types::{Epoch, FrontendId};
 
@@ -52,13 +50,7 @@ fn supersede(writer: &mut SessionWriter<'_>, old: Epoch, by: Epoch, out: &mut Ap
         session.superseded_index = at;
         out.emit(Audience::Session(old), StoreEvent::Superseded { by, at });
     }
-    if is_off(Mechanism::ClosedRanges) {
-        release_ranges_of(writer.pools, writer.ranges, old, usize::MAX, out);
-    }
-    // After a clean stop, any ranges that are left are about to be freed.
-    if writer.sessions.get(&old).is_some_and(|session| !session.closed) {
-        close_ranges_of(writer.sessions, writer.pools, writer.ranges, old, out);
-    }
+    writer.withdraw_ranges(old, writer.range_step(), out);
     writer.rescan_for_session(old);
     writer.schedule_session(old);
 }

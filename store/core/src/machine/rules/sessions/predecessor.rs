@@ -4,12 +4,10 @@ use super::lifecycle::SessionWriter;
 use crate::machine::command::JournalOffer;
 use crate::machine::format::FORMAT_JOURNAL;
 use crate::machine::outcome::Applied;
-use crate::machine::rules::ranges::ownership::free_range;
 use crate::machine::tables::{Cluster, Session, SessionTable};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{FileAuthor, HostProof, WorkingSet};
-use leasehold_proto::types::{FrontendId, RangeId, UpdateSeq};
-use std::collections::BTreeSet;
+use leasehold_proto::types::{FrontendId, UpdateSeq};
 
 /// The session that wrote a file, unless it belongs to another frontend or is closed. The host is compared because a
 /// store that was rolled back reuses epochs.
@@ -56,13 +54,9 @@ pub(super) fn apply_working_set(
     if !is_current || !(has_rebooted || host.proves_termination_of(&set.author.host)) {
         return false;
     }
-    let in_use: BTreeSet<&RangeId> = set.ranges.iter().collect();
-    for range in writer.ranges.owned_by(set.author.epoch, None) {
-        if !in_use.contains(&range) {
-            free_range(writer.pools, writer.ranges, range, true, out);
-            writer.ranges.mark_reopened(range);
-            writer.activity.counters.reopened += 1;
-        }
+    if let Some(session) = writer.sessions.get_mut(set.author.epoch) {
+        session.working_set = Some(set.ranges.iter().copied().collect());
     }
+    writer.withdraw_ranges(set.author.epoch, writer.range_step(), out);
     true
 }

@@ -8,9 +8,9 @@ use super::lifecycle::SessionWriter;
 use crate::machine::outcome::{Applied, DeclareRefusal, Outcome};
 use crate::machine::rules::deadlines::sessions::{deadline_of, is_fully_expired};
 use crate::machine::rules::membership::pools_of;
-use crate::machine::rules::ranges::ownership::{close_ranges_of, set_closed};
+use crate::machine::rules::ranges::ownership::set_closed;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId, RangeId};
+use leasehold_proto::types::{Epoch, FrontendId};
 
 /// R4: ends all of a frontend's sessions up to `newest` at an operator's request.
 ///
@@ -40,7 +40,7 @@ pub(crate) fn declare_down(
             session.declared_down = Some(time);
             session.ended = true;
         }
-        close_ranges_of(writer.sessions, writer.pools, writer.ranges, *epoch, out);
+        writer.withdraw_ranges(*epoch, writer.range_step(), out);
         writer.on_deadline_change(*epoch);
     }
     Outcome::Declared(remaining)
@@ -127,14 +127,15 @@ fn is_expired_in_any_pool(writer: &SessionWriter<'_>, epoch: Epoch) -> bool {
 
 /// Returns a session's closed ranges to it, if it is still current and within its deadline.
 fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Applied) {
-    if writer.sessions.get(&epoch).is_some_and(|s| !s.is_terminated()) {
+    let Some(session) = writer.sessions.get(&epoch).filter(|session| !session.is_terminated()) else {
+        return;
+    };
+    for range in writer.ranges.owned_by(epoch, None) {
         // R11: ranges that were taken back after data loss stay closed.
-        let is_held = |range: RangeId| {
-            writer
-                .pools
-                .get(&range.pool)
-                .is_some_and(|state| writer.cluster.data_loss.holds_pool(&state.pool))
-        };
-        set_closed(writer.sessions, writer.pools, writer.ranges, epoch, is_held, out);
+        let is_held = writer
+            .pools
+            .get(&range.pool)
+            .is_some_and(|state| writer.cluster.data_loss.holds_pool(&state.pool));
+        set_closed(writer.pools, writer.ranges, (epoch, session), range, is_held, out);
     }
 }

@@ -1,0 +1,58 @@
+//! Holds a message while a new session lacks what it needs to know about the client: its host during a load, or its
+//! leases during a handover.
+
+use super::Handler;
+use super::trigger::Trigger;
+use crate::codec::{Discard, MessageKind};
+use crate::engine::exchange::admit::host;
+use crate::engine::exchange::message::{Sender, listed_prefixes};
+use crate::engine::exchange::responder::attempt::message_key;
+use crate::engine::exchange::responder::hold_queue::WaitReason;
+use crate::engine::exchange::responder::selection::ClientIdentity;
+use crate::engine::leases::HandoverState;
+use leasehold_proto::network::Link;
+use leasehold_proto::v1::QueryTag;
+
+impl Handler<'_> {
+    /// Returns whether the message is held until the store has responded. A message is held at most once for this.
+    #[inline]
+    pub(super) fn hold_while_starting(
+        &mut self,
+        link: &Link,
+        sender: Sender<'_, '_>,
+        identity: &ClientIdentity<'_>,
+        trigger: Trigger<'_>,
+    ) -> Result<bool, Discard> {
+        if self.leases.fixed().requests_while_loading().is_none() && !self.leases.is_handing_over() {
+            return Ok(false);
+        }
+        let (message, is_new) = (sender.message, trigger == Trigger::Arrived);
+        let key = message_key(identity.hash, message);
+        let mut will_follow = None;
+        if let Some(requests) = self.leases.fixed().requests_while_loading() {
+            let keys = host::keys_of(self.leases, link, sender, identity.line);
+            // A key's first byte and lengths delimit it.
+            let bytes: Vec<u8> = keys.iter().flat_map(|key| key.as_bytes()).copied().collect();
+            let tag = QueryTag { client: self.leases.records().client_hash(link.id, &bytes), message: key };
+            if !keys.is_empty() && !requests.is_answered(tag.client) {
+                will_follow = Some(is_new && self.leases.request_hosts(tag, keys));
+            }
+        }
+        if will_follow.is_none() && self.leases.is_handing_over() {
+            let duid = message.client_id.unwrap_or_default();
+            let listed: Vec<_> = message.ias.iter().flat_map(listed_prefixes).collect();
+            let is_renewal = matches!(message.kind, MessageKind::Renew | MessageKind::Rebind);
+            will_follow =
+                match self.leases.admit_during_handover(duid, &listed, is_renewal, is_new.then_some(key)) {
+                    HandoverState::Ready => None,
+                    HandoverState::Soon => Some(true),
+                    HandoverState::Later => Some(false),
+                };
+        }
+        match will_follow {
+            None => Ok(false),
+            Some(true) if self.hold(key, WaitReason::Store, sender.packet) => Ok(true),
+            Some(_) => Err(Discard::NoConfiguration),
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! R11: clients are answered while a frontend hands its leases over to a restored cluster.
+
+use super::fixed::{host, reserve};
+use super::fixture::{ADDRESSES, EPOCH, SERVER_DUID, frontend, network, prefix, validated};
+use super::message::Response;
+use super::{Fixture, Msg};
+use crate::codec::wire::msg;
+use crate::engine::Limits;
+use leasehold_proto::host::Access;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::session::{
+    BatchOutcome, FromStore, Handover, LoadChunk, RangeRecord, RefusalReason, Refused, StoreEvent, ToStore,
+    Welcome,
+};
+use leasehold_proto::types::{ClusterId, Epoch, LogIndex, RangeId};
+use leasehold_proto::v1;
+
+const LEASES: u8 = 100;
+
+fn duid(client: u8) -> [u8; 6] {
+    [0, 2, 0, 0, 9, client]
+}
+
+fn address(client: u8) -> String {
+    format!("2001:db8:1::10{client:02x}")
+}
+
+fn renew(client: u8, lease_of: u8) -> Msg {
+    Msg::bare(msg::RENEW).client(&duid(client)).server(SERVER_DUID).na(1, &[&address(lease_of)])
+}
+
+/// Replaces the cluster, with another that has no leases.
+fn restore(fx: &mut Fixture, cluster: u64) {
+    let refused =
+        Refused { reason: RefusalReason::UnknownSession, detail: String::new(), leader_address: None };
+    fx.apply(FromStore::Refused(refused));
+    fx.engine.disconnected(fx.now);
+    fx.engine.connected(fx.now);
+    fx.drain();
+    fx.to_store.clear();
+    let (epoch, network) = (Epoch(EPOCH + cluster - 1), Some(validated(network())));
+    fx.apply(FromStore::Welcome(Welcome { cluster: ClusterId(cluster), epoch, network, ..fx.welcome() }));
+    fx.apply(FromStore::Load(LoadChunk { done: Some(LogIndex(fx.index)), ..Default::default() }));
+}
+
+/// A frontend that has started to hand over one lease per part.
+fn handing_over() -> Fixture {
+    let mut fx =
+        Fixture::with_limits("fe-a", network(), Limits { updates_per_batch_max: 1, ..Limits::default() });
+    for client in 1..=LEASES {
+        fx.lease(&address(client), &duid(client), 1, LeaseState::Active);
+    }
+    fx.commit();
+    restore(&mut fx, 2);
+    fx
+}
+
+/// Applies the batches in flight, and adds their handover parts to `parts`.
+fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
+    let mut answers = Vec::new();
+    for message in std::mem::take(&mut fx.to_store) {
+        let ToStore::Batch(batch) = message else { continue };
+        for lease in batch.handover.iter().flat_map(|part| &part.leases) {
+            fx.lease(&lease.prefix.to_string(), lease.binding.duid.as_bytes(), 1, LeaseState::Active);
+        }
+        parts.extend(batch.handover.as_deref().cloned());
+        let (sequence, stamp, unseen) = (batch.sequence, fx.cluster_now(), Default::default());
+        answers.extend(fx.event(StoreEvent::Batch(BatchOutcome {
+            sequence,
+            unseen,
+            stamp,
+            extended: true,
+            refused: vec![],
+        })));
+    }
+    answers.extend(fx.wait(0));
+    answers
+}
+
+fn finish(fx: &mut Fixture, parts: &mut Vec<Handover>) {
+    for _ in 0..LEASES {
+        round(fx, parts);
+    }
+    assert!(parts.last().unwrap().is_last);
+}
+
+#[test]
+fn waiting_client_is_answered_once_its_lease_has_gone_ahead() {
+    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    assert!(fx.send(renew(LEASES, LEASES)).is_none());
+    let answers: Vec<_> = (0..3).flat_map(|_| round(&mut fx, &mut parts)).collect();
+    let [reply] = &answers[..] else { panic!("{} answers", answers.len()) };
+    assert!(reply.na().lifetimes_of(&address(LEASES)).unwrap().1 > 0);
+    assert!(parts.len() < 20);
+    assert!(fx.send(renew(1, 1)).is_some(), "this lease was among the first");
+
+    finish(&mut fx, &mut parts);
+    let mut sent: Vec<_> = parts.iter().flat_map(|part| &part.leases).map(|lease| lease.prefix).collect();
+    sent.sort_unstable();
+    assert_eq!(sent, Vec::from_iter((1..=LEASES).map(|client| prefix(&address(client)))));
+}
+
+#[test]
+fn restored_leases_that_the_snapshot_confirms_are_renewed_while_hosts_are_handed_over() {
+    let fixed = |client: u8| format!("2001:db8:1::{client:x}");
+    let put_host = |fx: &mut Fixture, client: u8, address: &str| {
+        reserve(
+            fx,
+            &v1::Host { name: format!("h{client}"), ..host(&duid(client), &[address]) },
+            &Access::Open,
+        );
+    };
+    let mut fx =
+        Fixture::with_limits("fe-a", network(), Limits { updates_per_batch_max: 1, ..Limits::default() });
+    for client in 101..150 {
+        put_host(&mut fx, client, &fixed(client));
+    }
+    for client in 1..=3 {
+        fx.lease(&address(client), &duid(client), 1, LeaseState::Active);
+    }
+    fx.commit();
+    restore(&mut fx, 2);
+    // Since the backup, clients 200 and 201 have lost their addresses, and client 3 has arrived.
+    fx.lease(&address(1), &duid(1), 1, LeaseState::Active);
+    fx.lease(&address(2), &duid(200), 1, LeaseState::Active);
+    put_host(&mut fx, 149, &fixed(149));
+    put_host(&mut fx, 201, &fixed(148));
+    let mut parts = Vec::new();
+    round(&mut fx, &mut parts);
+    for (client, listed, is_answered) in [
+        (1, address(1), true),
+        (149, fixed(149), true),
+        (200, address(2), false),
+        (2, address(2), false),
+        (3, address(3), false),
+        (201, fixed(148), false),
+    ] {
+        let reply =
+            fx.send(Msg::bare(msg::RENEW).client(&duid(client)).server(SERVER_DUID).na(1, &[&listed]));
+        let is_extended = reply.map(|reply| reply.na().lifetimes_of(&listed).unwrap().1 > 0);
+        assert_eq!(is_extended, is_answered.then_some(true), "client {client}");
+    }
+    assert!(parts.iter().all(|part| part.reservations.is_empty()));
+}
+
+#[test]
+fn former_client_cannot_renew_a_restored_lease_before_its_successor_is_handed_over() {
+    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    fx.lease(&address(LEASES), &duid(200), 1, LeaseState::Active);
+    round(&mut fx, &mut parts);
+    round(&mut fx, &mut parts);
+    assert!(fx.send(renew(200, LEASES)).is_none());
+    assert!(round(&mut fx, &mut parts).is_empty() && fx.wait(5000).is_empty());
+}
+
+#[test]
+fn new_client_is_not_refused_during_a_handover() {
+    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    round(&mut fx, &mut parts);
+    round(&mut fx, &mut parts);
+    let solicit = Msg::bare(msg::SOLICIT).client(&duid(200)).na(1, &[]);
+    assert!(fx.send(&solicit).is_none());
+    assert!(round(&mut fx, &mut parts).is_empty() && round(&mut fx, &mut parts).is_empty());
+    assert!(fx.wait(1500).is_empty(), "the store has granted nothing yet");
+    let record = RangeRecord {
+        range: RangeId { pool: ADDRESSES, index: 14 },
+        owner: Epoch(EPOCH + 1),
+        frontend: Some(frontend("fe-a")),
+        closed: false,
+        fresh: true,
+        replaced: false,
+    };
+    fx.event(StoreEvent::Range(record));
+    assert_eq!(fx.send(&solicit).unwrap().na().leases.len(), 1);
+    assert!(parts.iter().all(|part| !part.is_last));
+}
+
+#[test]
+fn snapshot_is_no_proof_for_a_second_cluster_once_a_client_was_answered() {
+    for (answers, is_whole) in [(false, true), (true, false)] {
+        let (mut fx, mut parts) = (handing_over(), Vec::new());
+        round(&mut fx, &mut parts);
+        round(&mut fx, &mut parts);
+        if answers {
+            assert!(fx.send(renew(1, 1)).is_some());
+        }
+        restore(&mut fx, 3);
+        parts.clear();
+        finish(&mut fx, &mut parts);
+        assert_eq!(parts.iter().any(|part| !part.owned.is_empty()), is_whole);
+    }
+}

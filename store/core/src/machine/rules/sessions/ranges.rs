@@ -1,0 +1,89 @@
+//! Takes ranges back from sessions that have stopped or terminated (R4, R6, R12).
+//!
+//! A session of a large site owns hundreds of thousands, so each log entry handles a limited number. Until its turn, a
+//! range keeps its owner, and so is granted to nobody else.
+
+use super::lifecycle::SessionWriter;
+use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
+use crate::machine::outcome::Applied;
+use crate::machine::rules::deadlines::sessions::is_fully_expired;
+use crate::machine::rules::ranges::ownership::{free_range, release_ranges_of, set_closed};
+use crate::machine::tables::{RangeTable, Session};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, RangeId};
+
+/// Whether some of a session's ranges have yet to be freed or closed.
+pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session: &Session) -> bool {
+    let owned = ranges.of_owner(epoch);
+    if session.closed {
+        owned.open + owned.closed > 0
+    } else {
+        session.working_set.is_some() || session.is_terminated() && owned.open > 0
+    }
+}
+
+impl SessionWriter<'_> {
+    /// How many ranges one step handles.
+    pub(super) fn range_step(&self) -> usize {
+        if self.cluster.format >= FORMAT_GRADUAL_RELEASE { STEP_MAX } else { usize::MAX }
+    }
+
+    /// Frees the ranges in which a session has reported every lease, and closes the others. The session must have
+    /// stopped or terminated. Handles at most `limit` ranges, and returns how many.
+    pub(super) fn withdraw_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
+        let Some(session) = self.sessions.get(&epoch) else { return 0 };
+        let freed = release_ranges_of(self.pools, self.ranges, (epoch, session), None, limit, out);
+        let open = self.ranges.first_open(epoch, limit - freed);
+        for range in &open {
+            set_closed(self.pools, self.ranges, (epoch, session), *range, true, out);
+        }
+        if session.working_set.is_some() {
+            self.activity.counters.reopened += freed as u64;
+            if freed < limit
+                && let Some(session) = self.sessions.get_mut(epoch)
+            {
+                session.working_set = None;
+            }
+        }
+        freed + open.len()
+    }
+
+    /// Continues where earlier calls of [`Self::withdraw_ranges`] reached their limit.
+    pub(crate) fn withdraw_remaining_ranges(&mut self, budget: &mut usize, out: &mut Applied) {
+        if self.cluster.format < FORMAT_GRADUAL_RELEASE {
+            return;
+        }
+        for epoch in Vec::from_iter(self.sessions.keys().copied()) {
+            let Some(session) = self.sessions.get(&epoch) else { continue };
+            let is_closed = session.closed;
+            if has_ranges_to_withdraw(self.ranges, epoch, session) {
+                *budget -= self.withdraw_ranges(epoch, *budget, out);
+            }
+            if is_closed {
+                // Its deletion waits for the last range, whichever rule frees that.
+                self.schedule_session(epoch);
+            }
+        }
+    }
+
+    /// R4: frees up to `limit` of a session's ranges in pools for which it has fully expired, and returns how many.
+    pub(crate) fn reopen_expired_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
+        let Some(session) = self.sessions.get(&epoch) else { return 0 };
+        let mut expired = Vec::new();
+        for pool in self.ranges.pools_owned_in(epoch) {
+            let state = self.pools.get(&pool);
+            if state.is_some_and(|state| is_fully_expired(self.cluster, session, state, ClusterTime::ZERO)) {
+                let owned = self.ranges.owned_from(epoch, Some(RangeId { pool, index: 0 }));
+                expired.extend(owned.take(limit - expired.len()));
+            }
+            if expired.len() == limit {
+                break;
+            }
+        }
+        for range in &expired {
+            free_range(self.pools, self.ranges, *range, false, out);
+        }
+        self.activity.counters.reopened += expired.len() as u64;
+        expired.len()
+    }
+}
