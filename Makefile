@@ -125,16 +125,19 @@ test-second-release: test-binaries ## the same from release 0.2.0
 ##@ Measurements for docs/design/performance.md (root)
 
 # The benchmark driver only starts other programs, so it is not optimised.
-bench: ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)
+BENCH_BUILD = cargo build --release --locked --bins --features bench --config profile.release.package.leasehold-tests.opt-level=0
+
+bench: ## compare with Kea and ISC dhcpd, then measure large sites (or only BENCH_ARGS, such as --help)
 	@$(SETUP) bench
 	@scripts/build/rocksdb.sh release >/dev/null
-	cargo build --release --locked --bins --features bench --config profile.release.package.leasehold-tests.opt-level=0
+	$(BENCH_BUILD)
 	"$(CARGO_TARGET_DIR)/release/peers" $(BENCH_ARGS)
+	$(if $(BENCH_ARGS),,$(MAKE) bench-large-sites)
 
-bench-large-sites: ## 800 and 8,000 links, and 2, 8 and 32 frontends (root)
+bench-large-sites: ## 8,000 links, 32 frontends, a million hosts, and recovering a million leases (root)
 	@scripts/build/rocksdb.sh release >/dev/null
-	cargo build --release --locked --bin leasehold
-	for size in "links 800" "links 8000" "frontends 2" "frontends 8" "frontends 32"; do \
+	$(BENCH_BUILD)
+	for size in "links 800" "links 8000" "frontends 2" "frontends 8" "frontends 32" hosts recovery; do \
 		echo "$$size:" && scripts/bench/large-site.sh "$(CARGO_TARGET_DIR)/release/leasehold" $$size || exit; \
 	done
 

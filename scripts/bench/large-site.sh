@@ -1,11 +1,15 @@
 #!/usr/bin/env bash
-# Measures one store node with many links or many frontends, in a private network namespace. Needs root, jq and ss.
+# Measures one store node with many links, frontends, hosts or leases, in a private network namespace. Needs root, jq and ss.
 # Usage: scripts/bench/large-site.sh PROGRAM links [LINKS]
 #          two frontends serve LINKS (4000) links with two pools each: first apply, crash, renumbering and idle CPU
 #        scripts/bench/large-site.sh PROGRAM frontends [FRONTENDS]
 #          FRONTENDS (8) serve one link under [auto]: cost per lease, and of losing and adding a frontend
+#        scripts/bench/large-site.sh PROGRAM hosts [HOSTS]
+#          two frontends and HOSTS (1000000) host reservations: import, memory and restarts
+#        scripts/bench/large-site.sh PROGRAM recovery [LEASES]
+#          two frontends with LEASES (1000000) leases: restoring the store from a backup, while clients are active
 set -euo pipefail
-[ $# -ge 2 ] || { sed -n '2,6s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# -ge 2 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 if [ -z "${BENCH_INSIDE:-}" ]; then BENCH_INSIDE=yes exec unshare --net "$0" "$(realpath "$1")" "${@:2}"; fi
 leasehold=$1
 ip link set lo up
@@ -35,7 +39,11 @@ start_frontend() { # number
     "$leasehold" frontend -c "fe-$1.toml" >>"frontend-$1.log" 2>&1 &
     pid[$1]=$!
 }
-crash() { # number
+start_node() {
+    "$leasehold" store -c machines/127.0.0.1/store.toml >>store.log 2>&1 &
+    pid[store]=$!
+}
+crash() { # number, or `store`
     kill -9 "${pid[$1]}"
     wait "${pid[$1]}" 2>/dev/null || true
     unset "pid[$1]"
@@ -62,15 +70,22 @@ END
         names+=("fe-$number")
         servers+=("--server=[::1]:$((1000 + number))")
     done
-    "$leasehold" store -c machines/127.0.0.1/store.toml >store.log 2>&1 &
-    pid[store]=$!
+    start_node
     await status '.incarnation == 1'
 }
 
+start_pair() {
+    start_store 2
+    pair="frontends = [$(quoted "${names[@]}")]"
+    write_network "$pair" "$1" 1 && apply
+    start_frontend 1 && start_frontend 2
+    await all_live
+}
+
 # Starts new clients on the first link in the background. `finish_load` waits for the result.
-start_load() { # rate, seconds
+start_load() { # rate, seconds, options
     "$leasehold" load --relay "${servers[@]}" --link-address 2001:db8:1::1 --rate "$1/s" --clients $(($1 * $2)) \
-        --duration "$2s" --output json >load.json 2>/dev/null &
+        --duration "$2s" "${@:3}" --output json >load.json 2>/dev/null &
     pid[load]=$!
 }
 finish_load() {
@@ -89,24 +104,25 @@ write_network() { # first line, links, block of the delegated prefixes
     done
 } >network.toml
 
-# Prints when one new client got an address and a prefix from the first frontend, if it did.
-try_client() { # link
-    local started=$EPOCHREALTIME
-    "$leasehold" load --relay "${servers[0]}" --link-address "2001:db8:2:$(printf %x "$1")::1" --clients 1 --ia both \
+# Prints when one client got its leases from the first frontend, if it did.
+try_client() { # link, or `host` for a client with a reservation
+    local started=$EPOCHREALTIME client=(--link-address 2001:db8:1::1 --seed 2)
+    [ "$1" = host ] || client=(--link-address "2001:db8:2:$(printf %x "$1")::1" --ia both)
+    "$leasehold" load --relay "${servers[0]}" "${client[@]}" --clients 1 \
         --duration 50ms --output json 2>/dev/null |
         jq "select(.clients_bound == 1 and .refusals == {}) | $started + .new_lease.max_us / 1e6"
 }
 
 # Prints when a link was first served. Clients start ten times a second, because each retransmits only after a second.
 first_served() { # link
-    : >served
+    : >"served-$1"
     for _ in {1..600}; do
-        [ ! -s served ] || break
-        try_client "$1" >>served &
+        [ ! -s "served-$1" ] || break
+        try_client "$1" >>"served-$1" &
         sleep 0.1
     done
     wait
-    sort -g served | sed -n 1p | grep . || { echo "link $1 was not served within a minute" >&2 && exit 1; }
+    sort -g "served-$1" | sed -n 1p | grep . || { echo "link $1 was not served within a minute" >&2 && exit 1; }
 }
 
 # Runs an operation under 2,000 exchanges/s, and times it until the first frontend serves the last link.
@@ -133,12 +149,8 @@ measure() { # description, links, command...
 restart() { crash 1 && start_frontend 1; }
 
 links() {
-    local pair before
-    start_store 2
-    pair="frontends = [$(quoted "${names[@]}")]"
-    write_network "$pair" 0 1 && apply
-    start_frontend 1 && start_frontend 2
-    await all_live
+    local before
+    start_pair 0
     write_network "$pair" "$1" 1
     measure "first apply" "$1" apply
     measure "frontend crash" "$1" restart
@@ -176,8 +188,61 @@ frontends() {
     echo "losing a frontend: $(longest_wait)"
 }
 
+until_served() { # description
+    local started=$EPOCHREALTIME host new
+    (first_served host >host) &
+    new=$(first_served 1)
+    wait $! && host=$(<host)
+    echo "$1: a host is served after $(calc "$host - $started" 2) s, a new client after $(calc "$new - $started" 2) s"
+}
+
+hosts() {
+    local started store_before frontend_before
+    start_pair 1
+    # Their DUIDs are those of `leasehold load --seed 2`.
+    awk -v hosts="$1" 'BEGIN {
+        print "name,duid,addresses"
+        # Client 0 comes last, so it is also loaded last.
+        for (n = 0; n < hosts; n++)
+            printf "host-%d,000200007ed900000002%08x,2001:db8:1::1:%x:%x\n", n, hosts - 1 - n, n / 65536, n % 65536
+    }' >hosts.csv
+    store_before=$(mebibytes "${pid[store]}") frontend_before=$(mebibytes "${pid[1]}") started=$EPOCHREALTIME
+    admin hosts import hosts.csv >/dev/null
+    echo "import: $(calc "$EPOCHREALTIME - $started") s"
+    sleep 3
+    echo "bytes per host: store $(calc "($(mebibytes "${pid[store]}") - $store_before) * 2^20 / $1" 0)," \
+        "frontend $(calc "($(mebibytes "${pid[1]}") - $frontend_before) * 2^20 / $1" 0)"
+
+    crash 2
+    restart && until_served "frontend restart"
+    crash store && restart && start_node && until_served "restart of frontend and store"
+}
+
+recovery() {
+    local started
+    start_pair 0
+    sed -i 's|^pool = \[|limits = { leases_per_link = 100000000 }\n&{ prefixes = "3fff::/24", delegated_length = 56 }, |' network.toml
+    apply
+    "$leasehold" load --relay "${servers[@]}" --link-address 2001:db8:1::1 --seed 1 --clients $(($1 / 2)) --ia both \
+        --duration 1h >/dev/null 2>&1 &
+    pid[load]=$!
+    for _ in {1..600}; do status ".leases.ACTIVE >= $1" >/dev/null && break; sleep 1; done
+    kill "${pid[load]}" && wait "${pid[load]}" || true
+    admin backup site.backup >/dev/null
+    crash store && rm -r machines/*/own && start_node
+    start_load 200 60 --seed 1 --ia both
+    sleep 2
+    started=$EPOCHREALTIME
+    "$leasehold" recover -c admin.toml site.backup --yes >recover.log 2>&1 || { cat recover.log >&2 && exit 1; }
+    echo "recover: $(calc "$EPOCHREALTIME - $started") s, $(admin --output json status | jq .leases.ACTIVE) leases"
+    finish_load
+    longest_wait
+}
+
 case $2 in
 links) links "${3:-4000}" ;;
 frontends) frontends "${3:-8}" ;;
-*) echo "unknown benchmark $2; use links or frontends" >&2; exit 2 ;;
+hosts) hosts "${3:-1000000}" ;;
+recovery) recovery "${3:-1000000}" ;;
+*) echo "unknown benchmark $2; use links, frontends, hosts or recovery" >&2; exit 2 ;;
 esac
