@@ -144,7 +144,9 @@ fn cli_inits_issues_shows_and_revokes() {
     command(&["issue", "--dir", ca_text, "--role", "store", "--name", "s1", "--out", out_text]).unwrap();
     let cert = out.join("store-s1.pem");
     let shown = inspect(&cert).unwrap();
-    assert!(shown.contains("leasehold://berlin/store/s1") && shown.contains("365 days left"), "{shown}");
+    // Days are rounded down, and the clock may have reached the next second.
+    let has_a_year = shown.contains("365 days left") || shown.contains("364 days left");
+    assert!(shown.contains("leasehold://berlin/store/s1") && has_a_year, "{shown}");
     assert!(inspect(&ca.join("ca.pem")).unwrap().contains("certificate authority"));
     command(&["show", cert.to_str().unwrap()]).unwrap();
     command(&["revoke", "--dir", ca_text, cert.to_str().unwrap()]).unwrap();

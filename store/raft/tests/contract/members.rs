@@ -13,6 +13,9 @@ use tonic::transport::Channel;
 use super::counter::LOAD_DELAY_MS;
 use super::support::{Cluster, addresses, until};
 
+/// Held by the tests that set [`LOAD_DELAY_MS`], so that one does not reset it for the other.
+static SLOW_LOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 fn voters(metrics: &NodeMetrics) -> usize {
     metrics.members.iter().filter(|member| member.voter).count()
 }
@@ -175,6 +178,7 @@ async fn node_votes_while_loading_a_large_snapshot() {
         cluster.propose(n).await;
     }
     cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    let _slow_load = SLOW_LOAD.lock().await;
     LOAD_DELAY_MS.store(LOAD_DELAY.as_millis().try_into().unwrap(), Ordering::Relaxed);
     cluster.launch(&lagging).await;
     let target = &cluster.nodes[&lagging];
@@ -198,6 +202,7 @@ async fn node_votes_while_loading_a_large_snapshot() {
 async fn entries_written_during_a_snapshot_transfer_are_retained() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
+    cluster.converged(1).await;
     let leader = cluster.leader().await;
     let lagging = cluster.follower(&leader);
     cluster.halt(&lagging).await;
@@ -205,8 +210,11 @@ async fn entries_written_during_a_snapshot_transfer_are_retained() {
         cluster.propose(n).await;
     }
     cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    let _slow_load = SLOW_LOAD.lock().await;
     LOAD_DELAY_MS.store(2_000, Ordering::Relaxed);
     cluster.launch(&lagging).await;
+    // New snapshots are postponed only once the transfer has started. The node then unloads its single entry.
+    cluster.nodes[&lagging].until("the transfer starts", |node| node.total() != 1).await;
     let restores = |cluster: &Cluster| cluster.nodes[&lagging].counter.lock().unwrap().restores;
     let mut written = 600;
     // This is enough for at least two more snapshots.
