@@ -1,15 +1,14 @@
 //! Hands this frontend's state from a lost cluster over to the restored one
 //! (docs/design/safety.md#handover-from-running-frontends).
 //!
-//! A restored lease may have passed to another client since the backup. A client is therefore answered only if it renews
-//! restored leases that the snapshot confirms, or once the store has all hosts and the client's own leases. The leases
-//! of a client that is waiting go ahead of the others.
+//! A restored lease may have passed to another client since the backup, and a handed-over lease replaces the record on
+//! which a renewal would be based. A client is therefore answered only once the store has all hosts, and its own leases.
+//! The leases of a client that is waiting go ahead of the others.
 
 use super::api::Notification;
 use super::records::Records;
 use super::snapshot::{Kept, Snapshot};
-use leasehold_proto::host::Reservation;
-use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Handover, Welcome};
 use leasehold_proto::sharded_table::ShardedTable;
@@ -94,33 +93,6 @@ impl Transfer {
     fn has_arrived(&self, client: u64) -> bool {
         self.is_applied(self.progress.sent_parts.get(self.after_hosts).copied())
             && self.leases_of(client).all(|position| self.is_applied(self.progress.message_of(position)))
-    }
-
-    /// Whether a restored lease or reservation is the same as in the snapshot, and proven there.
-    fn confirms(&self, records: &Records, duid: &[u8], prefix: Prefix) -> bool {
-        if let Some(restored) = records.reservations.get(prefix) {
-            return self.reservation(prefix).is_some_and(|old| {
-                old.confirmation.is_confirmed() && old.host == restored.host && old.access == restored.access
-            });
-        }
-        let Some((binding, LeaseState::Active)) = records.binding_and_state(prefix) else { return false };
-        if binding.duid.as_bytes() != duid || records.is_reserved(prefix) {
-            return false;
-        }
-        self.leases_of(client_of(records, duid)).any(|own| {
-            let old = self.lease(own);
-            (old.prefix, old.kind, old.binding.iaid) == (prefix, UpdateKind::Promise, binding.iaid)
-                && self.snapshot.parts[own.0].confirmation.is_confirmed()
-        })
-    }
-
-    fn reservation(&self, prefix: Prefix) -> Option<&Reservation> {
-        // Parts without reservations come first here, and compare as lower.
-        let parts = &self.snapshot.parts[..self.after_hosts];
-        let at =
-            parts.partition_point(|part| part.reservations.last().map(|last| last.prefix) < Some(prefix));
-        let reservations = &parts.get(at)?.reservations;
-        reservations.get(reservations.binary_search_by_key(&prefix, |old| old.prefix).ok()?)
     }
 
     /// A part with urgent leases, if one is due. They alternate with the others, which would otherwise starve.
@@ -215,17 +187,6 @@ impl PendingHandover {
     /// The number of messages that wait for their client's leases.
     pub(super) fn waiting(&self) -> usize {
         self.transfer.as_ref().map_or(0, |transfer| transfer.progress.waiting.len())
-    }
-
-    /// Whether a renewal of these leases can be answered from the restored records, which takes no further part.
-    pub(super) fn admit_renewal(&mut self, records: &Records, duid: &[u8], listed: &[Prefix]) -> bool {
-        let Some(transfer) = &mut self.transfer else { return true };
-        // The first part has the network.
-        let is_confirmed = transfer.progress.applied > 0
-            && !listed.is_empty()
-            && listed.iter().all(|prefix| transfer.confirms(records, duid, *prefix));
-        transfer.is_spent |= is_confirmed;
-        is_confirmed
     }
 
     /// Decides about a client's message. A listed lease that was not this client's must wait for the end, because a

@@ -3,7 +3,7 @@
 
 use super::Handler;
 use super::trigger::Trigger;
-use crate::codec::{Discard, MessageKind};
+use crate::codec::Discard;
 use crate::engine::exchange::admit::host;
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::responder::attempt::message_key;
@@ -40,14 +40,12 @@ impl Handler<'_> {
         }
         if will_follow.is_none() && self.leases.is_handing_over() {
             let duid = message.client_id.unwrap_or_default();
-            let listed: Vec<_> = message.ias.iter().flat_map(listed_prefixes).collect();
-            let is_renewal = matches!(message.kind, MessageKind::Renew | MessageKind::Rebind);
-            will_follow =
-                match self.leases.admit_during_handover(duid, &listed, is_renewal, is_new.then_some(key)) {
-                    HandoverState::Ready => None,
-                    HandoverState::Soon => Some(true),
-                    HandoverState::Later => Some(false),
-                };
+            let listed = message.ias.iter().flat_map(listed_prefixes);
+            will_follow = match self.leases.admit_during_handover(duid, listed, is_new.then_some(key)) {
+                HandoverState::Ready => None,
+                HandoverState::Soon => Some(true),
+                HandoverState::Later => Some(false),
+            };
         }
         match will_follow {
             None => Ok(false),

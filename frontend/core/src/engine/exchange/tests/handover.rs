@@ -1,19 +1,16 @@
 //! R11: clients are answered while a frontend hands its leases over to a restored cluster.
 
-use super::fixed::{host, reserve};
 use super::fixture::{ADDRESSES, EPOCH, SERVER_DUID, frontend, network, prefix, validated};
 use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::wire::msg;
 use crate::engine::Limits;
-use leasehold_proto::host::Access;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::{
     BatchOutcome, FromStore, Handover, LoadChunk, RangeRecord, RefusalReason, Refused, StoreEvent, ToStore,
     Welcome,
 };
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, RangeId};
-use leasehold_proto::v1;
 
 const LEASES: u8 = 100;
 
@@ -100,47 +97,14 @@ fn waiting_client_is_answered_once_its_lease_has_gone_ahead() {
     assert_eq!(sent, Vec::from_iter((1..=LEASES).map(|client| prefix(&address(client)))));
 }
 
+/// The handed-over lease would replace the restored record, and the store would then shorten the promise.
 #[test]
-fn restored_leases_that_the_snapshot_confirms_are_renewed_while_hosts_are_handed_over() {
-    let fixed = |client: u8| format!("2001:db8:1::{client:x}");
-    let put_host = |fx: &mut Fixture, client: u8, address: &str| {
-        reserve(
-            fx,
-            &v1::Host { name: format!("h{client}"), ..host(&duid(client), &[address]) },
-            &Access::Open,
-        );
-    };
-    let mut fx =
-        Fixture::with_limits("fe-a", network(), Limits { updates_per_batch_max: 1, ..Limits::default() });
-    for client in 101..150 {
-        put_host(&mut fx, client, &fixed(client));
-    }
-    for client in 1..=3 {
-        fx.lease(&address(client), &duid(client), 1, LeaseState::Active);
-    }
-    fx.commit();
-    restore(&mut fx, 2);
-    // Since the backup, clients 200 and 201 have lost their addresses, and client 3 has arrived.
-    fx.lease(&address(1), &duid(1), 1, LeaseState::Active);
-    fx.lease(&address(2), &duid(200), 1, LeaseState::Active);
-    put_host(&mut fx, 149, &fixed(149));
-    put_host(&mut fx, 201, &fixed(148));
-    let mut parts = Vec::new();
+fn restored_lease_is_not_renewed_before_it_is_handed_over() {
+    let (mut fx, mut parts) = (handing_over(), Vec::new());
+    fx.lease(&address(LEASES), &duid(LEASES), 1, LeaseState::Active);
     round(&mut fx, &mut parts);
-    for (client, listed, is_answered) in [
-        (1, address(1), true),
-        (149, fixed(149), true),
-        (200, address(2), false),
-        (2, address(2), false),
-        (3, address(3), false),
-        (201, fixed(148), false),
-    ] {
-        let reply =
-            fx.send(Msg::bare(msg::RENEW).client(&duid(client)).server(SERVER_DUID).na(1, &[&listed]));
-        let is_extended = reply.map(|reply| reply.na().lifetimes_of(&listed).unwrap().1 > 0);
-        assert_eq!(is_extended, is_answered.then_some(true), "client {client}");
-    }
-    assert!(parts.iter().all(|part| part.reservations.is_empty()));
+    round(&mut fx, &mut parts);
+    assert!(fx.send(renew(LEASES, LEASES)).is_none());
 }
 
 #[test]

@@ -567,19 +567,12 @@ impl Leases {
     pub(crate) fn admit_during_handover(
         &mut self,
         duid: &[u8],
-        listed: &[Prefix],
-        is_renewal: bool,
+        listed: impl Iterator<Item = Prefix>,
         message: Option<u64>,
     ) -> HandoverState {
         let (table, session) = (&self.table, &self.session);
-        if is_renewal
-            && self.fixed.knows_reservations()
-            && self.handover.admit_renewal(table.records(), duid, listed)
-        {
-            return HandoverState::Ready;
-        }
         // The store already has the reservations, and has granted the ranges itself.
-        let unknown = listed.iter().copied().filter(|prefix| {
+        let unknown = listed.filter(|prefix| {
             !table.records().is_reserved(*prefix) && table.owner_of(session, *prefix) != Owner::Me
         });
         let client = client_of(table.records(), duid);
