@@ -227,7 +227,9 @@ impl AdminService {
         let active = {
             let machine = &lock(&self.replica).machine;
             // The version number may already belong to a configuration that the store has lost.
-            if let Some(problem) = warnings::data_loss(machine, None).filter(|_| machine.is_rolled_back()) {
+            if machine.is_rolled_back()
+                && let Some(problem) = warnings::data_loss(machine, None)
+            {
                 return Err(Status::failed_precondition(problem));
             }
             machine.check_expected(request.expected_version).map_err(refusal)?;

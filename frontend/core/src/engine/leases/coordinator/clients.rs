@@ -577,7 +577,7 @@ impl Leases {
         });
         let client = client_of(table.records(), duid);
         let may_wait = session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
-        self.handover.admit(client, unknown, message.filter(|_| may_wait))
+        self.handover.admit(client, unknown, if may_wait { message } else { None })
     }
 
     /// See `Lookups::lookup_pending_or_request`.
