@@ -185,9 +185,35 @@ impl Network {
         self.links.get(*self.indexes.links.get(&id)?)
     }
 
+    /// A link's position in `links`.
+    #[must_use]
+    pub fn link_position(&self, id: LinkId) -> Option<usize> {
+        self.indexes.links.get(&id).copied()
+    }
+
+    /// The position of the link whose on-link prefixes contain an address.
+    #[must_use]
+    pub fn link_position_of(&self, address: u128) -> Option<usize> {
+        let address = Prefix::address(address);
+        let (on_link, position) = self.indexes.on_link.range(..=address).next_back()?;
+        on_link.contains(address).then_some(*position)
+    }
+
     #[must_use]
     pub fn pool(&self, id: PoolId) -> Option<&Pool> {
         self.pools.get(*self.indexes.pools.get(&id)?)
+    }
+
+    /// The pool that leases exactly this address or prefix.
+    #[must_use]
+    pub fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
+        let (_, position) = self.indexes.pool_starts.range(..=prefix.bits()).next_back()?;
+        self.pools.get(*position).filter(|pool| pool.geometry.slot_of(prefix).is_some())
+    }
+
+    /// The positions in `pools`, in the order of the pools' ids.
+    pub fn pool_positions(&self) -> impl Iterator<Item = usize> {
+        self.indexes.pools.values().copied()
     }
 
     /// The Protobuf form of a pool.

@@ -50,7 +50,6 @@ pub(crate) use handover::HandoverState;
 pub use journal::{JOURNAL_LEN_MAX, JournalFiles, JournalWrite, WorkingSetWrite};
 pub(super) use limits::crowded_links;
 pub use limits::{ClientAtLimit, CrowdedLink};
-pub(super) use own_network::PoolIndex;
 pub(super) use records::{path_to_port, write_path};
 pub use scan::{LeaseRate, LeaseTotals};
 pub(super) use session::CATCH_UP_TIMEOUT;

@@ -28,8 +28,8 @@ struct Entry {
 /// The pools of one relationship on one link, in the order of the configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LinkPools {
-    addresses: Vec<Entry>,
-    prefixes: Vec<Entry>,
+    addresses: SmallVec<[Entry; 1]>,
+    prefixes: SmallVec<[Entry; 1]>,
     /// At least one pool uses Prefix Exclude.
     has_excluding: bool,
 }
@@ -179,6 +179,7 @@ impl<'a> OpenPools<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use smallvec::smallvec;
 
     fn pools() -> LinkPools {
         let entry = |id, length, audience| Entry {
@@ -191,8 +192,8 @@ mod tests {
             renew_only: false,
         };
         LinkPools {
-            addresses: vec![entry(1, 128, Audience::All), entry(2, 128, Audience::All)],
-            prefixes: vec![
+            addresses: smallvec![entry(1, 128, Audience::All), entry(2, 128, Audience::All)],
+            prefixes: smallvec![
                 entry(3, 64, Audience::All),
                 entry(4, 56, Audience::All),
                 entry(5, 48, Audience::All),

@@ -9,10 +9,10 @@ use super::link_pools::LinkPools;
 use super::options::ScopedOptions;
 use super::position::{LinkAt, RelationshipAt};
 use crate::codec::RelayLevel;
-use crate::engine::leases::PoolIndex;
 use leasehold_proto::network::{Link, LinkSelector, Network, Relationship};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix};
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,16 +26,9 @@ struct ServerPools {
 pub(crate) struct Topology {
     network: Arc<Network>,
     /// By position of the link: the relationships that have pools there, in the order of the configuration.
-    links: Vec<Vec<ServerPools>>,
-    /// On-link prefixes, sorted; none lies inside another.
-    prefixes: Vec<(Prefix, LinkAt)>,
+    links: Vec<SmallVec<[ServerPools; 1]>>,
     /// Relationships in which this frontend is a partner.
     own: Vec<RelationshipAt>,
-    /// Maps each of this frontend's pools to its relationship. This map and `link_at` serve callers that scan all
-    /// leases.
-    own_server_of_pool: BTreeMap<PoolId, RelationshipAt>,
-    link_at: BTreeMap<LinkId, usize>,
-    pools: PoolIndex,
     pub(crate) classes: ClassIndex,
     /// By position of the link: the clients that it serves.
     audiences: Vec<Audience>,
@@ -51,13 +44,12 @@ pub(crate) struct Topology {
 impl Topology {
     /// Builds the index for one frontend.
     pub(crate) fn new(network: Arc<Network>, frontend: &FrontendId) -> Self {
-        let mut links: Vec<Vec<ServerPools>> = network.links.iter().map(|_| Vec::new()).collect();
-        let link_at: BTreeMap<LinkId, usize> =
-            network.links.iter().enumerate().map(|(l, link)| (link.id, l)).collect();
+        let mut links: Vec<SmallVec<[ServerPools; 1]>> =
+            network.links.iter().map(|_| SmallVec::new()).collect();
         for (r, relationship) in network.relationships.iter().enumerate() {
             let relationship_at = RelationshipAt(r);
             for pool in relationship.pools.iter().filter_map(|id| network.pool(*id)) {
-                let Some(served) = link_at.get(&pool.link).map(|l| &mut links[*l]) else { continue };
+                let Some(served) = network.link_position(pool.link).map(|l| &mut links[l]) else { continue };
                 if served.last().is_none_or(|last| last.relationship != relationship_at) {
                     served.push(ServerPools { relationship: relationship_at, pools: LinkPools::default() });
                 }
@@ -66,21 +58,9 @@ impl Topology {
                 }
             }
         }
-        let mut prefixes: Vec<(Prefix, LinkAt)> = Vec::new();
-        for (l, link) in network.links.iter().enumerate() {
-            prefixes.extend(link.prefixes.iter().map(|prefix| (*prefix, LinkAt(l))));
-        }
-        prefixes.sort_by_key(|(prefix, _)| *prefix);
-        // A nested prefix would hide the enclosing one from the search. Validation ensures that both belong to the
-        // same link.
-        prefixes.dedup_by(|(inner, _), (outer, _)| outer.contains(*inner));
         let own: Vec<RelationshipAt> = (0..network.relationships.len())
             .filter(|r| network.relationships[*r].has_partner(frontend))
             .map(RelationshipAt)
-            .collect();
-        let own_server_of_pool = own
-            .iter()
-            .flat_map(|at| network.relationships[at.0].pools.iter().map(|pool| (*pool, *at)))
             .collect();
         let bucket_keys =
             network.relationships.iter().map(|r| BucketKey::of_server(r.server_duid.as_bytes())).collect();
@@ -94,13 +74,9 @@ impl Topology {
             has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
             audiences,
             pool_audiences,
-            pools: PoolIndex::new(&network, |_| true),
             network,
             links,
-            prefixes,
             own,
-            own_server_of_pool,
-            link_at,
             bucket_keys,
             options,
             no_pools: LinkPools::default(),
@@ -134,19 +110,18 @@ impl Topology {
     }
 
     pub(crate) fn link_with_id(&self, id: LinkId) -> Option<LinkAt> {
-        self.link_at.get(&id).copied().map(LinkAt)
+        self.network.link_position(id).map(LinkAt)
     }
 
     /// The relationship of a pool; `None` if this frontend is not a partner in it.
     pub(crate) fn own_server_of_pool(&self, pool: PoolId) -> Option<RelationshipAt> {
-        self.own_server_of_pool.get(&pool).copied()
+        let relationship = self.network.pool(pool)?.relationship;
+        self.own.iter().copied().find(|at| self.relationship(*at).id == relationship)
     }
 
     /// The link whose prefixes hold this address (SV-154).
     pub(crate) fn link_of_address(&self, bits: u128) -> Option<LinkAt> {
-        let after = self.prefixes.partition_point(|(prefix, _)| prefix.bits() <= bits);
-        let (prefix, link) = self.prefixes.get(after.checked_sub(1)?)?;
-        prefix.contains(Prefix::address(bits)).then_some(*link)
+        self.network.link_position_of(bits).map(LinkAt)
     }
 
     /// The link whose selectors match a relay's fields other than its link-address (SV-153). `relay` is the relay's
@@ -182,12 +157,12 @@ impl Topology {
     }
 
     pub(crate) fn pool(&self, id: PoolId) -> Option<&Pool> {
-        self.pools.pool(&self.network, id)
+        self.network.pool(id)
     }
 
     /// The pool that leases exactly this address or prefix.
     pub(crate) fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
-        self.pools.pool_of(&self.network, prefix)
+        self.network.pool_of(prefix)
     }
 
     /// Number of relationships that serve a link. All of them serve a link without pools, although they assign no

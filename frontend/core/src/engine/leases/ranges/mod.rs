@@ -29,7 +29,7 @@ use pool::PoolRanges;
 use pool_queue::PoolQueue;
 use reserve::Supply;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Slots of previously owned ranges scanned per call.
 const SCAN_BUDGET: u64 = 8192;
@@ -55,7 +55,8 @@ struct RangeInfo {
 #[derive(Default)]
 pub(super) struct Ranges {
     infos: BTreeMap<RangeId, RangeInfo>,
-    pools: BTreeMap<PoolId, PoolRanges>,
+    /// Boxed, because a configuration change moves all of them.
+    pools: BTreeMap<PoolId, Box<PoolRanges>>,
     /// Pools that may have ranges to scan for free slots.
     to_scan: BTreeSet<PoolId>,
     /// Pools whose demand may have changed.
@@ -74,25 +75,25 @@ pub(super) struct Ranges {
     /// Pools whose [`Supply`] needs recomputing.
     outdated: BTreeSet<PoolId>,
     /// Removed pools. Freeing the memory of thousands at once would delay packets.
-    removed: Vec<PoolRanges>,
+    removed: VecDeque<Box<PoolRanges>>,
     /// The current load may not confirm all ranges.
     is_reload: bool,
 }
 
 impl Ranges {
     pub(super) fn pool(&self, id: PoolId) -> Option<&PoolRanges> {
-        self.pools.get(&id)
+        self.pools.get(&id).map(Box::as_ref)
     }
 
     /// Like [`Ranges::pool`], for a caller that may raise the pool's demand.
     pub(super) fn pool_in_demand(&self, id: PoolId) -> Option<&PoolRanges> {
         self.to_check.borrow_mut().insert(id);
-        self.pools.get(&id)
+        self.pool(id)
     }
 
     pub(super) fn pool_mut(&mut self, id: PoolId) -> Option<&mut PoolRanges> {
         self.to_check.get_mut().insert(id);
-        self.pools.get_mut(&id)
+        self.pools.get_mut(&id).map(Box::as_mut)
     }
 
     /// The owner of a range, as seen by session `me` of `frontend`.
@@ -130,7 +131,7 @@ impl Ranges {
                     self.pools.insert(pool.id, ranges);
                     continue;
                 }
-                Some(ranges) => ranges.reconfigured(pool, special),
+                Some(ranges) => (*ranges).reconfigured(pool, special),
                 None => PoolRanges::new(pool, special),
             };
             let first = RangeId { pool: pool.id, index: 0 };
@@ -144,7 +145,7 @@ impl Ranges {
                     }
                 }
             }
-            self.pools.insert(pool.id, ranges);
+            self.pools.insert(pool.id, Box::new(ranges));
             self.to_scan.insert(pool.id);
             if loaded {
                 self.outdated.insert(pool.id);
@@ -365,7 +366,7 @@ impl Ranges {
     }
 
     pub(super) fn pools(&self) -> impl Iterator<Item = (PoolId, &PoolRanges)> {
-        self.pools.iter().map(|(id, pool)| (*id, pool))
+        self.pools.iter().map(|(id, pool)| (*id, pool.as_ref()))
     }
 
     /// Completes the requests and returns of a batch that the store has applied.

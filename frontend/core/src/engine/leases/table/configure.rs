@@ -5,18 +5,18 @@
 //! is sent.
 
 use super::LeaseTable;
+use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::records::Record;
 use crate::engine::leases::session::Session;
 use leasehold_proto::network::Network;
 use leasehold_proto::types::{PoolId, RelationshipId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl LeaseTable {
     pub(in crate::engine::leases) fn configure(&mut self, session: &mut Session, network: &Arc<Network>) {
-        let relationships_before = self.network.own_relationships();
-        let pools_before = self.network.pool_shapes();
-        self.network.set(Arc::clone(network), session.frontend());
+        let own = OwnNetwork::new(Arc::clone(network), session.frontend());
+        let before = std::mem::replace(&mut self.network, own);
         self.records.count_ports(self.network.all_limits());
         self.records.identify_by_lines(&network.links);
         self.ranges.configure(
@@ -25,10 +25,10 @@ impl LeaseTable {
             session.is_loaded(),
         );
         if !session.is_loaded() {
-            self.drop_stale_joined_leases(session, &relationships_before);
+            self.drop_stale_joined_leases(session, before.own_relationships());
         }
-        if self.network.pool_shapes() != pools_before {
-            self.move_all_to_successors(&pools_before);
+        if !self.network.has_same_pools(&before) {
+            self.move_all_to_successors(&before);
         }
     }
 
@@ -57,16 +57,17 @@ impl LeaseTable {
     ///
     /// A record is trusted only if its pool is in `before`. Otherwise this frontend may have missed changes to the
     /// lease, and the store resends it if it still exists.
-    fn move_all_to_successors(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
+    fn move_all_to_successors(&mut self, before: &OwnNetwork) {
         for at in 0..self.records.end() {
             let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced())) else {
                 continue;
             };
             let Some(successor) = self.successor_of(at) else { continue };
-            match before.get(&pool) {
-                Some((server, _)) => {
+            match before.pool(pool) {
+                Some(old) => {
                     self.records.set_pool(at, successor);
-                    if self.network.pool(successor).is_some_and(|pool| pool.relationship != *server) {
+                    if self.network.pool(successor).is_some_and(|pool| pool.relationship != old.relationship)
+                    {
                         self.drop_reconfigure_key(at);
                     }
                 }
