@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
-# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | migration | deb | package-test]; `missing` only lists them.
+# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | migration | deb | rpm | package-test]; `missing` only lists them.
 set -euo pipefail
 list_only=false
 if [ "${1:-}" = missing ]; then list_only=true; shift; fi
@@ -18,6 +18,8 @@ has_libclang() {
     for dir in "$(llvm-config --prefix)/lib" /usr/local/llvm*/lib /usr/local/lib /usr/lib/llvm-*/lib /usr/lib64 /usr/lib; do
         compgen -G "$dir/libclang.so*" || compgen -G "$dir/libclang-[0-9]*.so*" || continue
         ! compgen -G "$dir/clang/*/include/stddef.h" || return 0
+        # RHEL has the library in /usr/lib64, and newer releases have the headers in /usr/lib.
+        ! compgen -G "${dir%64}/clang/*/include/stddef.h" || return 0
     done
     return 1
 }
@@ -69,11 +71,13 @@ if [ "${1:-}" = deb ] || [ "${1:-}" = package-test ]; then
     need build-essential "dpkg-query -W -f '\${Status}' build-essential | grep 'ok installed'"
     need debhelper "command -v dh"
 fi
+case ${1:-} in rpm | package-test) need rpm "command -v rpmbuild" ;; esac
 if [ "${1:-}" = package-test ]; then
     need debootstrap "command -v debootstrap"
     need iproute2 "command -v ip"
     need jq "command -v jq"
     need lintian "command -v lintian"
+    need rpmlint "command -v rpmlint"
     need openssh-client "command -v ssh-keygen"
     need podman "command -v podman"
     need crun "command -v crun"
@@ -91,19 +95,29 @@ if ! command -v cargo >/dev/null 2>&1; then
 fi
 if [ "${#missing[@]}" -eq 0 ]; then exit 0; fi
 
-command -v apt-get >/dev/null ||
-    { echo "Install this system's equivalents of these Debian packages, then try again: ${missing[*]}" >&2 && exit 1; }
-line="apt-get install -y --no-install-recommends ${missing[*]}"
+# RHEL's names are known only for what the build and `make rpm` need.
+declare -A on_rhel=([g++]=gcc-c++ [make]=make [libclang-dev]=clang-devel [rpm]=rpm-build)
+update=
+if command -v apt-get >/dev/null; then
+    update="apt-get update"
+    line="apt-get install -y --no-install-recommends ${missing[*]}"
+elif command -v dnf >/dev/null && [ "${1:-rpm}" = rpm ]; then
+    for at in "${!missing[@]}"; do missing[at]=${on_rhel[${missing[at]}]}; done
+    line="dnf install -y ${missing[*]}"
+else
+    echo "Install this system's equivalents of these Debian packages, then try again: ${missing[*]}" >&2
+    exit 1
+fi
 if [ "$(id -u)" -eq 0 ]; then
     run=()
 elif sudo -n true 2>/dev/null; then
     run=(sudo -n)
 else
     echo "Missing packages: ${missing[*]}. Run this once, then try again:" >&2
-    echo "    sudo apt-get update && sudo $line" >&2
+    echo "    ${update:+sudo $update && }sudo $line" >&2
     exit 1
 fi
 echo "==> Installing packages (about a minute): ${missing[*]}"
 # Package lists may be absent or old on a fresh machine.
-"${run[@]}" apt-get update -qq || true
+[ -z "$update" ] || "${run[@]}" apt-get update -qq || true
 output=$("${run[@]}" env DEBIAN_FRONTEND=noninteractive $line 2>&1) || { echo "$output" >&2 && exit 1; }
