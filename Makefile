@@ -85,6 +85,10 @@ deb: package-binary ## the Debian package, in dist/
 	@$(SETUP) deb
 	scripts/package/deb.sh "$(PACKED)" "$(DIST)"
 
+rpm: package-binary ## the RPM package, in dist/ (for RHEL 9, build it there)
+	@$(SETUP) rpm
+	scripts/package/rpm.sh "$(PACKED)" "$(DIST)"
+
 tarball: package-binary ## an archive for other systems, in dist/
 	scripts/package/tarball.sh "$(PACKED)" "$(DIST)"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Stages the files for the package and the tarball, laid out as under /usr. Usage: deploy/stage.sh BINARY DIRECTORY
+# Stages the files for the packages and the tarball, laid out as under /usr. Usage: deploy/stage.sh BINARY DIRECTORY
 set -euo pipefail
 program=$(realpath "$1")
 to=$(realpath -m "$2")
