@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
-# Tests the package, tarball and container with the commands in docs/getting-started.md and docs/guides/. Each machine is a
+# Tests the packages, tarball and container with the commands in docs/getting-started.md and docs/guides/. Each machine is a
 # minimal system booted with systemd. The machines share one link in a private network namespace. Needs root, takes about
 # ten minutes, and is not part of CI. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, tarball, site, join, first-release, container (default: all)
+#   PART      one, tarball, rpm, site, join, first-release, container (default: all)
 #   $BASE     the base system. If it is missing, debootstrap creates it for $SUITE (default: this machine's release)
 #   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
-#   $BUILT    a directory with a prebuilt package and tarball
+#   $BUILT    a directory with both packages and the tarball, prebuilt
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 [ "$(id -u)" -eq 0 ] || { echo "booting machines needs root" >&2; exit 2; }
 program=$(realpath "$1")
 shift
 cd "$(dirname "$0")/../.."
-all_parts=(one tarball site join first-release container)
+all_parts=(one tarball rpm site join first-release container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 
@@ -25,7 +25,7 @@ if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
     if [ ! -d "$BASE" ]; then
         rm -rf "$BASE.new"
         mkdir -p "$BASE.new"
-        debootstrap --variant=minbase --include=systemd,dbus,iproute2,isc-dhcp-client,openssh-server,logrotate \
+        debootstrap --variant=minbase --include=systemd,dbus,iproute2,isc-dhcp-client,openssh-server,logrotate,rpm \
             "$suite" "$BASE.new"
         mv "$BASE.new" "$BASE"
     fi
@@ -48,6 +48,8 @@ if [ -z "${BUILT:-}" ]; then
     MAKEFLAGS='' page here getting-started "Install the package" 1
     MAKEFLAGS='' page here getting-started Tarball 1
     check "lintian has no warning" lintian --fail-on error,warning "$DIST"/*.deb
+    MAKEFLAGS='' make rpm
+    check "rpmlint has no warning" rpmlint --strict --config deploy/rpm/rpmlint.toml "$DIST"/*.rpm
 fi
 package=$(echo "$DIST"/*.deb)
 
