@@ -75,21 +75,21 @@ part_first_release() {
     first_lease
     step "From $("$RELEASED" --version) to the package"
     start_load 90
-    for name in a b c; do page $name guides/maintenance "Upgrade from 0.1.0" 1; done
+    for name in a b c; do page $name guides/old-releases "Upgrade from 0.1.0" 1; done
     admin=/usr/bin/$admin
     for name in $(followers_then_leader); do
-        page "$name" guides/maintenance "Upgrade from 0.1.0" 2
+        page "$name" guides/old-releases "Upgrade from 0.1.0" 2
         check "$name runs the package's store node" runs_installed_program "$name" leasehold-store
         wait_until_healthy
     done
     client_renews "with new store nodes and old frontends"
     on a "$admin status"
     for name in a b; do
-        page $name guides/maintenance "Upgrade from 0.1.0" 3
+        page $name guides/old-releases "Upgrade from 0.1.0" 3
         check "$name runs the package's frontend" runs_installed_program $name leasehold-frontend
         wait_until_healthy
     done
-    for name in a b c; do page $name guides/maintenance "Upgrade from 0.1.0" 4; done
+    for name in a b c; do page $name guides/old-releases "Upgrade from 0.1.0" 4; done
     client_renews "after the upgrade"
     check "the store still knows its lease" on a "$admin lease $address"
     page a guides/maintenance "Upgrade order" 1

@@ -84,7 +84,7 @@ certificates() {
     local store frontend pids
     step "Certificates"
     store=$(expiry 9547) frontend=$(expiry 9548) pids=$(main_pid a "leasehold-store leasehold-frontend")
-    page a guides/certificates "Renew certificates" 2
+    page a guides/offline-ca "Renew certificates" 2
     within 30 "the store uses its renewed certificate" expires_after 9547 "$store"
     within 30 "the frontend uses its renewed certificate" expires_after 9548 "$frontend"
 
@@ -92,7 +92,7 @@ certificates() {
     on a "leasehold certs issue --dir /etc/leasehold/authority --role store --name store-1 --days 500 --out new >/dev/null
         mv new/store-store-1.key /etc/leasehold/store/key.pem
         mv new/store-store-1.pem /etc/leasehold/store/cert.pem"
-    page a guides/certificates "Fix file permissions" 1
+    page a guides/offline-ca "Fix file permissions" 1
     within 30 "the store uses a new key that root moved in" expires_after 9547 "$store"
     check "neither was restarted" test "$(main_pid a "leasehold-store leasehold-frontend")" = "$pids"
 }

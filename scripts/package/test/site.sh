@@ -28,7 +28,7 @@ part_site() {
     # The tutorial's frontends listen for relays on eth1.
     for name in a b; do on $name 'ip link add eth1 up type veth peer name relay; ip link set relay up'; done
     for name in a b c; do page $name getting-started "Install the package" 2; done
-    page a guides/planning "Set up with an offline CA" 1 | tee "$work/init.log"
+    page a guides/offline-ca "Set up a cluster" 1 | tee "$work/init.log"
     renew_often /etc/leasehold/network.toml
     # The cluster bootstraps shortly after its last node starts. A script is fast enough to notice, so retry.
     while read -r command; do within 20 "$command" on a "$command"; done < <(sed '1,/^Next:/d' "$work/init.log")

@@ -12,7 +12,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status};
 
-const TABLE: &str = include_str!("../../../docs/guides/certificates.md");
+const TABLE: &str = include_str!("../../../docs/reference/permissions.md");
 
 /// The parts of a descriptor set needed to list the RPCs.
 #[derive(Message)]
@@ -152,7 +152,7 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
     assert_eq!(
         calls.keys().collect::<Vec<_>>(),
         known,
-        "docs/guides/certificates.md has a row for each call"
+        "docs/reference/permissions.md has a row for each call"
     );
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;

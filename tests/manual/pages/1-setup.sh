@@ -60,7 +60,7 @@ crash frontend dhcp1 dhcp2
 crash store "${stores[@]}"
 rm -rf "$WORK"/dhcp?/{etc/leasehold/*,var/lib/*,home/.config}
 
-page docs/guides/planning.md desk
+page docs/guides/offline-ca.md desk
 run '--store' 'Wrote the files'
 keep 'cd /etc/leasehold'
 run 'scp -r machines'
@@ -69,8 +69,6 @@ run 'network apply' 'version 1'
 wait_until is_healthy
 
 # Add a link and a frontend for it, then remove both, so that the site matches the other pages again.
-page docs/guides/administration.md desk
-keep 'cd /etc/leasehold'
 keep 'new='
 run mkdir
 run 'certs issue'
@@ -80,6 +78,7 @@ run 'cp authority'
 run 'sed '
 run 'scp -r $new'
 run 'ssh root@dhcp3'
+page docs/guides/administration.md desk
 { cat "$site/network.toml" && block toml 1; } >"$WORK/desk/home/larger.toml"
 wait_until admin network apply larger.toml
 wait_until is_healthy

@@ -88,7 +88,7 @@ hash=$(grep -oE '[0-9a-f]{64}' "$WORK/last.log")
 stop store dhcp3
 cp "$WORK/desk/home/history.key" "$WORK/dhcp3/etc/leasehold"
 sed -i "/^keep/a $(block toml 2 | grep ^file)\nhash_key = \"history.key\"" "$WORK/dhcp3/etc/leasehold/store.toml"
-page docs/guides/maintenance.md dhcp3
+page docs/guides/planning.md dhcp3
 serve 'leasehold store' store dhcp3
 wait_until is_healthy
 page docs/guides/administration.md desk

@@ -21,6 +21,20 @@ run '-o options.json'
 run '::54'
 on desk sh -c 'leasehold token create --api --name network-admin --role admin >token'
 run '-T options.json' '"version"'
+run 'links/lab -X PUT' '"changed":true'
+poll 'links/lab/status' '"state":"up"'
+run 'links/lab -X DELETE' '"changed":true'
+run 'api network/versions' '"version":7'
+run rollback '"changed":true'
+wait_until is_healthy
+
+# A watch never ends by itself. The second one must report a lease that was assigned while neither was open.
+watch_for_a_second() { # substring, pattern
+    prelude+=$'curl() { command curl --max-time 1 "$@"; }\n' code=28 poll "$@"
+}
+watch_for_a_second 'tee changes' '^id:'
+lease --interface eth0
+watch_for_a_second Last-Event-ID '"state":"active"'
 
 block yaml 1 >"$WORK/desk/home/scanner.yml"
 LC_ALL=C.UTF-8 run ansible-playbook 'ok=1 +changed=1'

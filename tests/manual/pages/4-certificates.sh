@@ -1,7 +1,7 @@
 # Certificates are issued, renewed and revoked. No node is restarted.
 
-open_certificates_page() {
-    page docs/guides/certificates.md desk
+open_offline_ca_page() {
+    page docs/guides/offline-ca.md desk
     keep 'cd /etc/leasehold'
     keep 'cert_dirs='
     keep 'distribute()'
@@ -13,12 +13,12 @@ chmod 640 "$WORK"/dhcp3/etc/leasehold/store/*
 permissions() { stat -c '%a %n' "$WORK"/dhcp3/etc/leasehold/store/{,*}; }
 permissions_before=$(permissions)
 
-open_certificates_page
+open_offline_ca_page
 run 'certs issue' Issued
 run 'certs show' leasehold://site/admin/anna
 
 cp "$site"/authority/{admin-anna.*,ca.pem,crl.pem} "$WORK/desk/home"
-block toml 1 >"$WORK/desk/home/anna.toml"
+current_page=docs/reference/node-files.md block toml 3 | sed 's/store-\([1-3]\)/dhcp\1/g' >"$WORK/desk/home/anna.toml"
 prelude='' poll anna.toml NORMAL
 
 certificate=$WORK/dhcp2/etc/leasehold/frontend/cert.pem

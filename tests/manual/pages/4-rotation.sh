@@ -1,6 +1,6 @@
 # The CA and all certificates are rotated. No node is restarted.
 
-open_certificates_page
+open_offline_ca_page
 # The CA directory is lost, and is recreated from a node's files as the page describes.
 rm -r "$site/authority"
 mkdir -p "$site/authority/issued"

@@ -1,6 +1,6 @@
 # A site with an offline CA enables tokens. A user is revoked without copying files.
 
-open_certificates_page
+page docs/guides/certificates.md desk
 poll 'certs signer' 'Installed the signer on store-1'
 cmp "$site/authority/signer.pem" "$WORK/dhcp3/etc/leasehold/store/signer.pem"
 run 'token create' lh1-operator-

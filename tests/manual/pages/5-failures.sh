@@ -46,7 +46,6 @@ lease "${relayed[@]}"
 crash frontend dhcp1
 page docs/guides/recovery.md desk
 code=7 poll 'status --check' COMMUNICATIONS-INTERRUPTED
-page docs/guides/administration.md desk
 run declare-down
 run 'leasehold conflicts'
 sed 's/"fe-a", //' "$site/network.toml" >"$WORK/desk/home/network.toml"

@@ -15,7 +15,6 @@ use crate::config::any::AnyConfig;
 
 const GUIDES: &str = concat!(
     include_str!("../../../../docs/guides/administration.md"),
-    include_str!("../../../../docs/guides/certificates.md"),
     include_str!("../../../../README.md"),
     include_str!("../../../../docs/getting-started.md"),
     include_str!("../../../../docs/reference/node-files.md")

@@ -27,7 +27,7 @@ fn log(cluster: &LocalCluster) -> String {
 #[test]
 fn every_rpc_has_a_command_that_sends_it() {
     let (commands, roles) =
-        (rows(include_str!("commands.md")), rows(include_str!("../../../../docs/guides/certificates.md")));
+        (rows(include_str!("commands.md")), rows(include_str!("../../../../docs/reference/permissions.md")));
     // Another test checks the role table against the code.
     assert_eq!(commands.keys().collect::<Vec<_>>(), roles.keys().collect::<Vec<_>>());
     let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);

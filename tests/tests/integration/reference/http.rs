@@ -18,7 +18,7 @@ pub(crate) struct Operation {
 
 /// A role may use a route if the manual's table, which the store's tests check, allows it all of the route's RPCs.
 pub(crate) fn operations(api: &Client) -> Vec<Operation> {
-    let permissions = read("docs/guides/certificates.md");
+    let permissions = read("docs/reference/permissions.md");
     let allows = |rpc: &Value, role: usize| {
         let start = format!("| `{}` |", rpc.as_str().unwrap());
         let cells = permissions.lines().find_map(|line| line.strip_prefix(&start)).expect(&start);
