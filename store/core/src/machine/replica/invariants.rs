@@ -188,7 +188,7 @@ impl Machine {
             (others().any(|other| other.shared.host.is_some()), "overlaps with one that does not end"),
             (!waits && others().any(|other| other.shared.lease.is_some()), "overlaps with a fixed lease"),
             (
-                !waits && self.obstacles().pool_lease_obstacles(shared.prefix).next().is_some(),
+                !waits && self.obstacles().pool_leases(shared.prefix).next().is_some(),
                 "overlaps with a lease of a pool",
             ),
         ];

@@ -264,7 +264,7 @@ impl Machine {
 
     /// A reservation's obstacles, each with the current upper bound on when it clears.
     pub fn obstacles_of(&self, prefix: Prefix) -> impl Iterator<Item = (Obstacle<'_>, ClusterTime)> {
-        self.obstacles().at(prefix)
+        self.obstacles().at(prefix).into_iter()
     }
 
     /// The reservations that overlap with an address or prefix.

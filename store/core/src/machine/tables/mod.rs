@@ -50,7 +50,7 @@ pub(super) use old_frontends::{OldFrontend, OldFrontends, UNRELATED};
 pub(super) use pool_state::{PoolState, max_lifetime};
 pub(super) use pools::PoolTable;
 pub(super) use ranges::{RangeState, RangeTable, RangeUse};
-pub(super) use reservation_record::{ANY_LINK, FormerLeases, ReservationRecord};
+pub(super) use reservation_record::{ANY_LINK, FormerLeases, ReservationRecord, Wait};
 pub(super) use reservations::ReservationTable;
 pub(super) use row_key::RowKey;
 pub(super) use sessions::{Members, Session, SessionTable};

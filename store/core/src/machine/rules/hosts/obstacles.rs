@@ -5,13 +5,14 @@ use crate::machine::rules::deadlines::leases::free_at_latest;
 use crate::machine::rules::deadlines::sessions::full_expiry;
 use crate::machine::tables::{
     ANY_LINK, Cluster, FormerLeases, LeaseTable, PoolTable, RangeTable, ReservationRecord, ReservationTable,
-    Session, SessionTable,
+    Session, SessionTable, Wait,
 };
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LogIndex, Prefix, UpdateSeq};
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Why a reservation cannot start or end yet.
@@ -31,11 +32,8 @@ pub enum Obstacle<'m> {
     Reservation(Prefix),
 }
 
-/// An obstacle and the current upper bound on when it clears.
-type TimedObstacle<'m> = (Obstacle<'m>, ClusterTime);
-
-fn session_obstacle(session: &Session, until: ClusterTime) -> TimedObstacle<'_> {
-    (Obstacle::Session { frontend: &session.frontend, is_terminated: session.is_terminated() }, until)
+fn session_obstacle(session: &Session) -> Obstacle<'_> {
+    Obstacle::Session { frontend: &session.frontend, is_terminated: session.is_terminated() }
 }
 
 /// Finds what reservations wait for.
@@ -51,116 +49,169 @@ pub(crate) struct Obstacles<'a> {
 
 impl<'a> Obstacles<'a> {
     /// A reservation's obstacles, each with the current upper bound on when it clears.
-    pub(crate) fn at(self, prefix: Prefix) -> impl Iterator<Item = (Obstacle<'a>, ClusterTime)> {
-        self.reservations.get(&prefix).into_iter().flat_map(move |record| self.of(record))
+    pub(crate) fn at(self, prefix: Prefix) -> Vec<(Obstacle<'a>, ClusterTime)> {
+        let mut all = Vec::new();
+        if let Some(record) = self.reservations.get(&prefix) {
+            let _: ControlFlow<()> = self.visit(record, &mut |obstacle, until| {
+                all.push((obstacle, until));
+                ControlFlow::Continue(())
+            });
+        }
+        all
     }
 
-    pub(super) fn of(self, record: &'a ReservationRecord) -> impl Iterator<Item = TimedObstacle<'a>> {
+    /// When a reservation's first obstacle clears at the latest, or `None` if it has no obstacle.
+    pub(super) fn first_clears_at(self, record: &'a ReservationRecord) -> Option<ClusterTime> {
+        self.visit(record, &mut |_, until| ControlFlow::Break(until)).break_value()
+    }
+
+    /// Passes each obstacle to `found`, with the current upper bound on when it clears. `found` can stop the search,
+    /// because a short prefix may overlap very many leases.
+    pub(super) fn visit<B>(
+        self,
+        record: &'a ReservationRecord,
+        found: &mut impl FnMut(Obstacle<'a>, ClusterTime) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
         let prefix = record.shared.prefix;
-        let starts = record.wait.as_ref().and_then(|wait| wait.taken_from_pools);
-        let starts = starts.filter(|_| record.shared.host.is_some() && !is_off(Mechanism::ReservationBegins));
-        let others = starts.into_iter().flat_map(move |since| {
-            self.pool_lease_obstacles(prefix).chain(self.range_owner_obstacles(prefix, since))
-        });
-        let waits =
-            record.wait.is_some() && record.shared.host.is_some() && !is_off(Mechanism::ReservationBegins);
-        let others = others.chain(waits.then(|| self.overlap_obstacles(prefix)).into_iter().flatten());
-        let ends = record.shared.host.is_none().then(|| self.replaced_leases(prefix));
-        let contested = record
-            .contender
-            .as_ref()
-            .and(record.shared.lease.as_ref())
-            .map(|lease| (Obstacle::Lease(Arc::clone(lease)), fixed_lease_expiry(self.cluster, lease)))
-            .filter(|(_, until)| self.cluster.time < *until);
-        self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten()).chain(contested)
+        self.visit_fixed_promises(record, found)?;
+        let is_ending = record.shared.host.is_none();
+        if is_ending {
+            // Wait for active pool leases whose clients have been assigned a replacement. If a delayed Renew could
+            // extend the old lease, the one in use would be released (R9).
+            for lease in self.pool_leases(prefix) {
+                if lease.state == LeaseState::Active
+                    && self.leases.active_of_binding(&lease.binding).count() > 1
+                {
+                    let until = self.free_at_latest(&lease);
+                    found(Obstacle::Lease(lease), until)?;
+                }
+            }
+        } else if let Some(wait) = &record.wait
+            && !is_off(Mechanism::ReservationBegins)
+        {
+            if let Some(since) = wait.taken_from_pools {
+                for lease in self.pool_leases(prefix) {
+                    let until = self.free_at_latest(&lease);
+                    found(Obstacle::Lease(lease), until)?;
+                }
+                self.visit_range_owners(prefix, since, found)?;
+            }
+            // Other reservations here are ending, but may still have leases.
+            for other in self.reservations.overlapping(prefix) {
+                if other.shared.prefix != prefix {
+                    found(Obstacle::Reservation(other.shared.prefix), self.fixed_promises_end(other))?;
+                }
+            }
+        }
+        if record.contender.is_some()
+            && let Some(lease) = &record.shared.lease
+        {
+            let until = fixed_lease_expiry(self.cluster, lease);
+            if self.cluster.time < until {
+                found(Obstacle::Lease(Arc::clone(lease)), until)?;
+            }
+        }
+        ControlFlow::Continue(())
     }
 
-    /// Active pool leases in `prefix` whose clients have been assigned a replacement. If a delayed Renew could extend
-    /// the old lease, the one in use would be released (R9).
-    fn replaced_leases(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
-        self.pool_lease_obstacles(prefix).filter(|(obstacle, _)| {
-            let Obstacle::Lease(lease) = obstacle else { return false };
-            lease.state == LeaseState::Active && self.leases.active_of_binding(&lease.binding).count() > 1
-        })
+    /// The pool leases that overlap `prefix` and are not free.
+    pub(crate) fn pool_leases(self, prefix: Prefix) -> impl Iterator<Item = Arc<Lease>> {
+        self.leases.overlapping(prefix).filter(|lease| lease.state != LeaseState::Free)
     }
 
-    pub(crate) fn pool_lease_obstacles(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
-        self.leases.overlapping(prefix).filter(|lease| lease.state != LeaseState::Free).map(|lease| {
-            let until = free_at_latest(self.cluster, self.sessions, self.pools, self.leases, &lease);
-            (Obstacle::Lease(lease), until)
-        })
+    fn free_at_latest(self, lease: &Lease) -> ClusterTime {
+        free_at_latest(self.cluster, self.sessions, self.pools, self.leases, lease)
     }
 
     /// Sessions that own a range at `prefix` and have not acknowledged `since`. Later owners need no wait, because
     /// they receive the reservation before their grant.
-    fn range_owner_obstacles(
+    fn visit_range_owners<B>(
         self,
         prefix: Prefix,
         since: LogIndex,
-    ) -> impl Iterator<Item = TimedObstacle<'a>> {
-        let active = self
-            .cluster
-            .network
-            .iter()
-            .flat_map(move |network| network.pools_at(prefix))
-            .map(|pool| &pool.id);
+        found: &mut impl FnMut(Obstacle<'a>, ClusterTime) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
+        let active =
+            self.cluster.network.iter().flat_map(|network| network.pools_at(prefix)).map(|pool| pool.id);
         let overlapping = self.pools.overlapping(prefix.bits(), prefix.last_bits());
         let former: BTreeSet<_> =
-            overlapping.filter(|state| state.is_unsettled()).map(|state| &state.pool.id).collect();
-        let pools = active.chain(former).filter_map(|id| self.pools.get(id));
-        pools.flat_map(move |pool| {
-            let ranges = pool.pool.ranges_at(prefix).into_iter().flat_map(|ranges| self.ranges.range(ranges));
-            let owners = ranges.filter_map(|(_, range)| self.sessions.get(&range.owner()?));
-            let unacked = owners.filter(move |owner| owner.acked_index < since);
-            unacked.map(|owner| {
-                session_obstacle(owner, full_expiry(self.cluster, owner, pool, ClusterTime::ZERO))
-            })
-        })
-    }
-
-    /// Other reservations overlapping `prefix`. They are ending, but may still have leases.
-    fn overlap_obstacles(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
-        self.reservations.overlapping(prefix).filter(move |other| other.shared.prefix != prefix).map(
-            move |other| {
-                let until =
-                    self.fixed_promises(other).map(|(_, until)| until).max().unwrap_or(self.cluster.time);
-                (Obstacle::Reservation(other.shared.prefix), until)
-            },
-        )
+            overlapping.filter(|state| state.is_unsettled()).map(|state| state.pool.id).collect();
+        for id in active.chain(former) {
+            let Some(pool) = self.pools.get(&id) else { continue };
+            let Some(ranges) = pool.pool.ranges_at(prefix) else { continue };
+            for (_, range) in self.ranges.range(ranges) {
+                if let Some(epoch) = range.owner()
+                    && let Some(owner) = self.sessions.get(&epoch)
+                    && owner.acked_index < since
+                {
+                    found(
+                        session_obstacle(owner),
+                        full_expiry(self.cluster, owner, pool, ClusterTime::ZERO),
+                    )?;
+                }
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     /// Promises to clients that are losing the reservation: the recorded lease and any unreported ones.
-    fn fixed_promises(self, record: &'a ReservationRecord) -> impl Iterator<Item = TimedObstacle<'a>> {
-        let span = (record.shared.prefix.bits(), record.shared.prefix.last_bits());
-        let restore = self
-            .awaits_old_promises(record)
-            .then(|| (Obstacle::Restore, self.cluster.old_promises_end(span)));
-        let former =
-            record.wait.as_ref().and_then(|wait| wait.former).filter(|_| !is_off(Mechanism::ReservationEnds));
-        let promises = former.into_iter().flat_map(move |former| {
-            let lease = record.shared.lease.iter().filter(|lease| lease.created < record.shared.since);
-            let reported = lease
-                .map(|lease| (Obstacle::Lease(Arc::clone(lease)), fixed_lease_expiry(self.cluster, lease)));
-            let sessions =
-                self.sessions.values().filter(move |session| self.may_have_assigned(session, record, former));
-            let unreported = sessions.map(move |s| {
-                session_obstacle(s, fixed_expiry(self.cluster, s, record.shared.bounds, former.stopped_at))
-            });
-            reported.chain(unreported).filter(|(_, until)| self.cluster.time < *until)
+    fn visit_fixed_promises<B>(
+        self,
+        record: &'a ReservationRecord,
+        found: &mut impl FnMut(Obstacle<'a>, ClusterTime) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
+        let Some(wait) = &record.wait else { return ControlFlow::Continue(()) };
+        let (first, last) = (record.shared.prefix.bits(), record.shared.prefix.last_bits());
+        if self.cluster.data_loss.holds(first, last) {
+            found(Obstacle::Restore, ClusterTime::NEVER)?;
+        }
+        if self.awaits_old_promises(record.shared.prefix, wait) {
+            found(Obstacle::Restore, self.cluster.old_promises_end((first, last)))?;
+        }
+        let Some(former) = wait.former else { return ControlFlow::Continue(()) };
+        if is_off(Mechanism::ReservationEnds) {
+            return ControlFlow::Continue(());
+        }
+        if let Some(lease) = &record.shared.lease
+            && lease.created < record.shared.since
+        {
+            let until = fixed_lease_expiry(self.cluster, lease);
+            if self.cluster.time < until {
+                found(Obstacle::Lease(Arc::clone(lease)), until)?;
+            }
+        }
+        for session in self.sessions.values() {
+            if !self.may_have_assigned(session, record, former) {
+                continue;
+            }
+            let until = fixed_expiry(self.cluster, session, record.shared.bounds, former.stopped_at);
+            if self.cluster.time < until {
+                found(session_obstacle(session), until)?;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// When the last promise to a client that is losing the reservation runs out, or now if there is none.
+    fn fixed_promises_end(self, record: &'a ReservationRecord) -> ClusterTime {
+        let mut latest: Option<ClusterTime> = None;
+        let _: ControlFlow<()> = self.visit_fixed_promises(record, &mut |_, until| {
+            latest = latest.max(Some(until));
+            ControlFlow::Continue(())
         });
-        let is_lost = record.wait.is_some() && self.cluster.data_loss.holds(span.0, span.1);
-        is_lost.then_some((Obstacle::Restore, ClusterTime::NEVER)).into_iter().chain(restore).chain(promises)
+        latest.unwrap_or(self.cluster.time)
     }
 
     /// After a complete handover, only crashed sessions of the lost cluster can have made unknown promises.
-    fn awaits_old_promises(self, record: &ReservationRecord) -> bool {
-        let (cluster, prefix) = (self.cluster, record.shared.prefix);
-        record.wait.as_ref().filter(|_| cluster.old_promises_may_hold_at(prefix)).is_some_and(|wait| {
-            !cluster.old_frontends.knows_hosts()
-                || wait.former.is_some()
-                || wait.taken_from_pools.is_some()
-                    && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
-        })
+    fn awaits_old_promises(self, prefix: Prefix, wait: &Wait) -> bool {
+        let cluster = self.cluster;
+        if !cluster.old_promises_may_hold_at(prefix) {
+            return false;
+        }
+        if !cluster.old_frontends.knows_hosts() || wait.former.is_some() {
+            return true;
+        }
+        wait.taken_from_pools.is_some() && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
     }
 
     fn may_have_assigned(self, session: &Session, record: &ReservationRecord, former: FormerLeases) -> bool {
@@ -169,17 +220,18 @@ impl<'a> Obstacles<'a> {
             || session.acked_index >= record.shared.since;
         let stopped_before =
             session.superseded_by.is_some() && Some(session.superseded_index) < record.assigned_since;
-        let serves_elsewhere = || {
-            let on_link = former
-                .link
-                .filter(|link| *link != ANY_LINK)
-                .zip(self.cluster.network.as_ref())
-                .is_none_or(|(link, n)| n.serves(&session.frontend, link));
-            !on_link && session.acked_index >= self.reservations.network_index()
-        };
-        !(has_reported_all
-            || stopped_before
-            || former.is_overridden && session.is_terminated()
-            || serves_elsewhere())
+        let is_overridden = former.is_overridden && session.is_terminated();
+        if has_reported_all || stopped_before || is_overridden {
+            return false;
+        }
+        if let Some(link) = former.link
+            && link != ANY_LINK
+            && let Some(network) = &self.cluster.network
+            && !network.serves(&session.frontend, link)
+        {
+            // It may have served the link under an earlier configuration.
+            return session.acked_index < self.reservations.network_index();
+        }
+        true
     }
 }

@@ -10,6 +10,7 @@ use leasehold_proto::host::{Access, Host, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
+use std::ops::ControlFlow;
 
 /// The tables that changing a host or its reservations touches. An ended reservation marks its ranges (R7).
 pub(crate) struct HostWriter<'a> {
@@ -71,7 +72,7 @@ impl HostWriter<'_> {
         let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else { return };
         for &prefix in &prefixes {
             let Some(record) = self.reservations.get(&prefix) else { continue };
-            let obstacle = self.obstacles().of(record).next().map(|(_, until)| until);
+            let obstacle = self.obstacles().first_clears_at(record);
             if obstacle.is_none() && record.shared.host.is_none() {
                 if record.wait.as_ref().is_some_and(|wait| wait.taken_from_pools.is_none()) {
                     self.forbid_adoption(prefix);
@@ -104,7 +105,9 @@ impl HostWriter<'_> {
                 self.ranges.granted_before.add(prefix.bits(), prefix.last_bits());
             }
             let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
-            granted.into_iter().for_each(|range| self.ranges.mark_unclean(range));
+            for range in granted {
+                self.ranges.mark_unclean(range);
+            }
         }
     }
 
@@ -113,8 +116,12 @@ impl HostWriter<'_> {
     /// Limitations: a host that changes its DUID must wait for the old DUID's lease to end. A host whose enlarged
     /// prefix overlaps other clients' leases loses its old prefix and uses a pool until they end.
     fn try_advance(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
-        let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
-        if self.obstacles().of(record).next().is_some() {
+        let wait = record.wait.as_deref()?;
+        let is_ending = record.shared.host.is_none();
+        if is_ending {
+            return None;
+        }
+        if self.obstacles().first_clears_at(record).is_some() {
             // The current client need not wait for its own lease. Frontends check that it matches the host's key.
             if record.shared.access != Access::Nobody {
                 return None;
@@ -134,27 +141,46 @@ impl HostWriter<'_> {
         };
         record.allow(access, self.cluster.applied);
         let shared = &mut record.shared;
-        shared.lease.take_if(|lease| lease.created < shared.since);
+        if shared.lease.as_ref().is_some_and(|lease| lease.created < shared.since) {
+            shared.lease = None;
+        }
         Some(record)
     }
 
     /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
     /// longer or shorter.
     fn sole_blocking_client(&self, record: &ReservationRecord) -> Option<Duid> {
-        let mut clients = self.obstacles().of(record).map(|(obstacle, _)| match obstacle {
+        let mut sole: Option<Duid> = None;
+        let search = self.obstacles().visit(record, &mut |obstacle, _| {
+            let Some(client) = self.client_behind(obstacle) else { return ControlFlow::Break(()) };
+            if sole.as_ref().is_some_and(|earlier| *earlier != client) {
+                return ControlFlow::Break(());
+            }
+            sole = Some(client);
+            ControlFlow::Continue(())
+        });
+        if search.is_break() { None } else { sole }
+    }
+
+    /// The client that certainly causes an obstacle.
+    fn client_behind(&self, obstacle: Obstacle<'_>) -> Option<Duid> {
+        match obstacle {
             Obstacle::Lease(lease) if is_certainly_held(&lease) => Some(lease.binding.duid.clone()),
             Obstacle::Reservation(other) => self.current_client(&self.reservations.get(&other)?.shared),
             _ => None,
-        });
-        let first = clients.next()??;
-        clients.all(|client| client.as_ref() == Some(&first)).then_some(first)
+        }
     }
 
     /// The only client that may hold a promise for a reserved address.
     fn current_client(&self, reservation: &Reservation) -> Option<Duid> {
-        let pool_lease = |prefix: Prefix| self.leases.get(&prefix).filter(|lease| is_certainly_held(lease));
-        let lease = reservation.lease.clone().or_else(|| pool_lease(reservation.prefix));
-        lease.filter(|_| reservation.confirmation.is_confirmed()).map(|lease| lease.binding.duid.clone())
+        if !reservation.confirmation.is_confirmed() {
+            return None;
+        }
+        if let Some(fixed) = &reservation.lease {
+            return Some(fixed.binding.duid.clone());
+        }
+        let pool_lease = self.leases.get(&reservation.prefix).filter(|lease| is_certainly_held(lease))?;
+        Some(pool_lease.binding.duid.clone())
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
