@@ -59,7 +59,9 @@ impl Rows {
 impl Extend<Row> for Rows {
     fn extend<I: IntoIterator<Item = Row>>(&mut self, rows: I) {
         let append = |part: Vec<u8>| move |bytes: &mut Vec<u8>| bytes.extend(part);
-        rows.into_iter().for_each(|row| self.write(append(row.key), row.value.map(append)));
+        for row in rows {
+            self.write(append(row.key), row.value.map(append));
+        }
     }
 }
 

@@ -39,7 +39,9 @@ impl SessionManager {
         let serves = |s: &SessionView| s.current && !s.closed && !s.ended && s.declared_down.is_none();
         self.liveness.presume_live(machine.sessions().filter(serves).map(|s| s.frontend), now);
         let others: Vec<FrontendId> = machine.sessions().map(|s| s.frontend).chain(self.partners()).collect();
-        others.iter().for_each(|f| self.liveness.track(f));
+        for frontend in &others {
+            self.liveness.track(frontend);
+        }
         // The next heartbeats rebuild link and relay state.
         self.links.clear();
         self.relays.clear();
@@ -204,7 +206,9 @@ impl SessionManager {
 
     /// Proposes the held commands, unless a frontend may yet connect with evidence of data loss or hand over.
     fn release_held(&mut self, now: LocalTime, machine: &Machine) {
-        self.survivors.wait_until.take_if(|until| *until <= now);
+        if self.survivors.wait_until.is_some_and(|until| until <= now) {
+            self.survivors.wait_until = None;
+        }
         if self.survivors.wait_until.is_some()
             && (machine.time() < machine.grants_held_until()
                 || self.partners().any(|f| !self.survivors.seen.contains(&f)))
@@ -259,7 +263,9 @@ impl SessionManager {
         self.set_network(Some(Arc::clone(latest)));
         if self.leading {
             let partners: Vec<FrontendId> = self.partners().collect();
-            partners.iter().for_each(|f| self.liveness.track(f));
+            for frontend in &partners {
+                self.liveness.track(frontend);
+            }
             let frontends = partners.into_iter().collect();
             let links = latest.links.iter().map(|l| l.id).collect();
             self.links.retain(&frontends, &links);

@@ -163,9 +163,12 @@ impl SessionManager {
         resume: Option<LogIndex>,
         machine: &Machine,
     ) {
-        let Some(session) = machine.session(epoch).filter(|_| !machine.is_evicted(epoch)) else {
-            self.refuse_evicted(id, epoch, machine);
-            return;
+        let session = match machine.session(epoch) {
+            Some(session) if !machine.is_evicted(epoch) => session,
+            _ => {
+                self.refuse_evicted(id, epoch, machine);
+                return;
+            }
         };
         // The configuration may have changed since the Hello.
         if !self.admits(id, epoch, machine) {
@@ -241,7 +244,7 @@ impl SessionManager {
     fn welcome_with_load(&mut self, id: ConnectionId, session: &SessionView, machine: &Machine) {
         let epoch = session.epoch;
         let applied = machine.applied();
-        let superseded_by = (!session.current).then(|| newest_session(machine, &session.frontend)).flatten();
+        let superseded_by = if session.current { None } else { newest_session(machine, &session.frontend) };
         // The session may have missed its `Superseded` event, so resend it under the last applied index. Nothing
         // above that index has been sent yet.
         let index = match superseded_by {

@@ -59,8 +59,11 @@ impl SessionManager {
     /// A link is up while any of its interfaces is usable. A frontend with no usable interface at all serves no link,
     /// even through relays. Otherwise, links without a local interface are not evaluated here.
     fn check_interfaces(&mut self, now: LocalTime, frontend: &FrontendId, interfaces: &[InterfaceHealth]) {
+        if interfaces.is_empty() {
+            return;
+        }
+        let Some(network) = self.network.clone() else { return };
         let is_usable = |i: &InterfaceHealth| i.present && i.carrier;
-        let Some(network) = self.network.clone().filter(|_| !interfaces.is_empty()) else { return };
         let disconnected = !interfaces.iter().any(is_usable);
         let mut usable: BTreeMap<LinkId, bool> = BTreeMap::new();
         if disconnected {

@@ -24,6 +24,6 @@ pub(super) struct Survivors {
 
 impl Survivors {
     pub(super) fn next_deadline(&self) -> Option<LocalTime> {
-        self.wait_until.filter(|_| !self.held.is_empty())
+        if self.held.is_empty() { None } else { self.wait_until }
     }
 }

@@ -86,7 +86,7 @@ fn check_only_cluster(survey: &Survey, leader: &Node, backups: &[Source]) -> Res
         backup.id() == leader.state().cluster_id || backup.header.incarnation < leader.state().incarnation
     };
     let node = survey.nodes.iter().find(|node| node.state().cluster_id != 0 && !leader.accounts_for(node));
-    let backup = backups.first().filter(|_| !backups.iter().any(is_related));
+    let backup = if backups.iter().any(is_related) { None } else { backups.first() };
     let Some(other) = node.map(|node| &node.info.name).or(backup.map(|backup| &backup.name)) else {
         return Ok(());
     };

@@ -158,10 +158,11 @@ pub fn plan_restore(survey: &Survey, sources: &[Source], options: &Options) -> R
         source: index,
         // Incarnation 1 is a cluster that was never restored.
         incarnation: incarnation.max(2),
-        lost: lost
-            .filter(|_| overlooked.is_none() && !is_reverted)
-            .filter(|lost| !is_contested(survey, sources, &traces, *lost, source))
-            .map(|lost| lost.id),
+        lost: match lost {
+            _ if overlooked.is_some() || is_reverted => None,
+            Some(lost) if !is_contested(survey, sources, &traces, lost, source) => Some(lost.id),
+            _ => None,
+        },
         replaced,
         is_source_accidental: source.is_some_and(|source| is_accidental(sources, source.id())),
         ..Restore::default()
@@ -252,8 +253,10 @@ impl Restore {
         let mut expected = source.map_or((0, &[][..]), |source| (source.network_version, &source.frontends));
         let mut is_complete = source.is_none_or(|source| !source.was_waiting);
         self.pool_waits_ms = source.map(|source| source.pool_waits_ms.clone());
-        for name in options.open_pools.iter().chain(&options.unused_pools) {
-            self.pool_waits_ms.as_mut().and_then(|waits| waits.remove(name));
+        if let Some(waits) = &mut self.pool_waits_ms {
+            for name in options.open_pools.iter().chain(&options.unused_pools) {
+                waits.remove(name);
+            }
         }
         self.wait_ms = self.pool_waits_ms.as_ref().map(|waits| waits.values().copied().max().unwrap_or(0));
         let saved_version = source.filter(|source| source.id() == lost).map_or(0, |s| s.network_version);

@@ -42,9 +42,12 @@ impl Node {
 
     /// The frontends that have a session with this leader, unless it has detected data loss.
     pub fn connected_frontends(&self) -> impl Iterator<Item = &String> {
-        let relationships = self.status.relationships.iter().filter(|_| self.status.data_loss.is_empty());
-        let partners =
-            relationships.flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
+        let has_lost_data = !self.status.data_loss.is_empty();
+        let relationships: &[v1::RelationshipStatus] =
+            if has_lost_data { &[] } else { &self.status.relationships };
+        let partners = relationships
+            .iter()
+            .flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
         partners.filter_map(|(name, is_live)| is_live.then_some(name))
     }
 

@@ -101,7 +101,9 @@ impl Machine {
             reported_before,
             &mut out,
         );
-        out.held.iter().for_each(|change| self.name_writer().sync(change));
+        for change in &out.held {
+            self.name_writer().sync(change);
+        }
         let released = std::mem::take(&mut self.hosts.released_hostnames);
         self.name_writer().sync_hosts(released, network_before.as_ref(), &out.events);
         let changes = self.activity.changes.take().unwrap_or_default();

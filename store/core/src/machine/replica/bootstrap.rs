@@ -70,7 +70,9 @@ impl Machine {
             (std::mem::take(&mut self.activity.counters), std::mem::take(&mut self.cluster.changed));
         let cluster = Cluster { applied, time, format, changed, ..Cluster::default() };
         *self = Self { cluster, activity: Activity { counters, ..Activity::default() }, ..Self::default() };
-        keys.into_iter().for_each(|key| self.cluster.touch(key));
+        for key in keys {
+            self.cluster.touch(key);
+        }
     }
 
     fn restore_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
@@ -108,7 +110,9 @@ impl Machine {
                 if let Some(members) = self.sessions.relationships.get_mut(&id) {
                     // Former partners have no sessions in the new cluster.
                     members.frontends.retain(|_, left| left.is_none());
-                    members.joined.values_mut().for_each(|joined| *joined = applied);
+                    for joined in members.joined.values_mut() {
+                        *joined = applied;
+                    }
                     members.settled.clear();
                 }
             }
@@ -161,7 +165,9 @@ impl Machine {
         if self.cluster.format >= FORMAT_POOL_WAITS {
             self.cluster.holds.inherit(self.cluster.time, inherited_wait);
             holds::cover_rows(&mut self.cluster, &self.pools, &self.leases, &self.reservations);
-            lost.records().iter().for_each(|record| holds::cover_report(&mut self.cluster, record));
+            for record in lost.records() {
+                holds::cover_report(&mut self.cluster, record);
+            }
         }
         ahead::prepare_ahead(&mut self.pools, options.ahead_seed);
         let evidence = Evidence {

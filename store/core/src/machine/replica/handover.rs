@@ -54,7 +54,9 @@ impl Machine {
         let has_holds = self.cluster.format >= FORMAT_POOL_WAITS;
         if has_holds {
             holds::cover_part(&mut self.cluster, &self.pools, part, shift);
-            part.closed.iter().for_each(|span| holds::cover_former_pool(&mut self.cluster, *span));
+            for span in &part.closed {
+                holds::cover_former_pool(&mut self.cluster, *span);
+            }
         }
         // Of a frontend's processes, only the one with the newest state hands over more than its leases.
         let old = self.cluster.old_frontends.by_name.get_mut(&frontend).filter(|old| old.sender == epoch);
@@ -135,8 +137,10 @@ impl Machine {
         // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
         let mut consistent = is_known && part.network_version == self.cluster.old_frontends.network_version;
         if is_known {
-            for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
-                consistent &= leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
+            if !is_off(Mechanism::HandedOverLeases) {
+                for lease in &part.leases {
+                    consistent &= leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
+                }
             }
             for range in &part.ranges {
                 consistent &= handover::apply_handover_range(&mut self.cluster, &self.pools, range);
@@ -147,12 +151,14 @@ impl Machine {
         consistent &= is_vouched_for;
         self.cluster.old_frontends.may_end_wait &= consistent;
         let is_tracked = !self.predecessors().is_empty();
-        if let Some(network) = self.cluster.network.as_ref().filter(|_| part.is_last) {
-            handover::cover_relationships(&mut self.cluster.old_frontends, frontend, network);
-        }
-        if let Some(old) = self.cluster.old_frontends.by_name.get_mut(frontend).filter(|_| part.is_last) {
-            old.handed_over = old.handed_over.max(part.epoch);
-            old.is_finished = is_tracked;
+        if part.is_last {
+            if let Some(network) = &self.cluster.network {
+                handover::cover_relationships(&mut self.cluster.old_frontends, frontend, network);
+            }
+            if let Some(old) = self.cluster.old_frontends.by_name.get_mut(frontend) {
+                old.handed_over = old.handed_over.max(part.epoch);
+                old.is_finished = is_tracked;
+            }
         }
         if part.is_last || !consistent {
             self.cluster.touch(RowKey::Handover);

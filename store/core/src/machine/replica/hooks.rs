@@ -204,6 +204,8 @@ impl Machine {
                 if old.valid_until <= self.cluster.time { ChangeKind::Expired } else { ChangeKind::Ended };
             events.push((kind, Arc::clone(old), None));
         }
-        events.extend(new.map(|new| (ChangeKind::Leased, Arc::clone(new), self.frontend_of(new))));
+        if let Some(new) = new {
+            events.push((ChangeKind::Leased, Arc::clone(new), self.frontend_of(new)));
+        }
     }
 }

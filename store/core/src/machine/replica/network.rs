@@ -209,9 +209,12 @@ impl Machine {
     pub fn renumbered_hosts(&self, written: &v1::Network) -> Vec<[Arc<Host>; 2]> {
         let has_suffixes = self.hosts.with_suffixes().next().is_some()
             || written.hosts.iter().any(|host| !host.suffixes.is_empty());
-        let preview =
-            |old| Some(renumber::preview(&self.hosts, old, &Network::from_wire(&self.expand(written)).ok()?));
-        self.cluster.network.as_deref().filter(|_| has_suffixes).and_then(preview).unwrap_or_default()
+        if !has_suffixes {
+            return Vec::new();
+        }
+        let Some(old) = &self.cluster.network else { return Vec::new() };
+        let Ok(new) = Network::from_wire(&self.expand(written)) else { return Vec::new() };
+        renumber::preview(&self.hosts, old, &new)
     }
 
     /// The files from which a retained version was applied, if they are stored.

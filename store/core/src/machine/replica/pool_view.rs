@@ -147,9 +147,14 @@ impl Machine {
         let registered =
             self.registrations.range(head.bits()..=last).map(|(address, _)| Prefix::address(*address));
         let link = self.cluster.network.as_ref().and_then(|network| network.link(state.pool.link));
-        let on_link =
-            link.into_iter().flat_map(|link| &link.prefixes).filter(|prefix| prefix.len_bits() < 127);
-        let anycast = on_link.filter(|_| head.is_address()).map(|prefix| Prefix::address(prefix.bits()));
+        let on_link: &[Prefix] = match link {
+            Some(link) if head.is_address() => &link.prefixes,
+            _ => &[],
+        };
+        let anycast = on_link
+            .iter()
+            .filter(|prefix| prefix.len_bits() < 127)
+            .map(|prefix| Prefix::address(prefix.bits()));
         let spans = reserved.chain(registered).chain(anycast);
         let spans =
             spans.filter_map(|prefix| geometry.slots_between(prefix.bits(), prefix.last_bits().min(last)));

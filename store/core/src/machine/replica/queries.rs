@@ -253,7 +253,11 @@ impl Machine {
         let old = &self.cluster.old_frontends;
         // A frontend hands over only once.
         let is_possible = old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
-        old.awaited().filter(move |_| is_possible && self.cluster.grants_are_held())
+        let mut awaited = Vec::new();
+        if is_possible && self.cluster.grants_are_held() {
+            awaited.extend(old.awaited());
+        }
+        awaited.into_iter()
     }
 
     /// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.

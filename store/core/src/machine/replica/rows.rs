@@ -44,7 +44,9 @@ impl Machine {
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
         changed.extend(self.leases.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
-        changed.extend(self.cluster.holds.take_changed().then_some(RowKey::Holds));
+        if self.cluster.holds.take_changed() {
+            changed.push(RowKey::Holds);
+        }
         changed.extend(self.hooks.by_id.take_changed().into_iter().map(RowKey::Hook));
         changed.extend(self.hooks.events.take_changed().into_iter().map(RowKey::HookEvent));
         changed.extend(self.hooks.sessions.take_changed().into_iter().map(RowKey::AccountingSession));

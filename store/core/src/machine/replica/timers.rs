@@ -14,6 +14,9 @@ impl Machine {
     /// When the state machine next has work due. The leader must then propose a batch, even an empty one.
     #[must_use]
     pub fn next_due(&self) -> Option<ClusterTime> {
+        if self.is_rolled_back() {
+            return None;
+        }
         let has_ranges_left = self
             .sessions
             .iter()
@@ -28,12 +31,10 @@ impl Machine {
                 .chain(self.leases.earliest_timer())
                 .min()
         };
-        deadline
-            .into_iter()
-            .chain(self.reservations.next_due(self.cluster.time).filter(|_| !self.cluster.restoring))
-            .chain(unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations))
-            .min()
-            .filter(|_| !self.is_rolled_back())
+        let next_scan =
+            if self.cluster.restoring { None } else { self.reservations.next_due(self.cluster.time) };
+        let next_confirmation = unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations);
+        [deadline, next_scan, next_confirmation].into_iter().flatten().min()
     }
 
     /// Fires due timers, making at most [`STEP_MAX`] changes. Stale timers do not count, so replicas with different

@@ -90,7 +90,10 @@ pub(crate) fn set_held_ranges_closed(
         for range in ranges.owned_by(owner, None) {
             let is_held =
                 pools.get(&range.pool).is_some_and(|state| cluster.data_loss.holds_pool(&state.pool));
-            let Some(state) = ranges.get(&range).copied().filter(|_| is_held) else { continue };
+            if !is_held {
+                continue;
+            }
+            let Some(state) = ranges.get(&range).copied() else { continue };
             if changes_rows {
                 let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
                 ranges.set(range, RangeState { used, ..state });

@@ -215,8 +215,11 @@ pub(crate) fn await_if_newest(old: &mut OldFrontends, index: LogIndex, network: 
     }
     // The ranges of frontends that are no longer listed are handed over as closed.
     let listed = network.listed_frontends();
-    let outdated = old.by_name.iter_mut().filter(|(name, _)| is_first || !listed.contains(*name));
-    outdated.for_each(|(_, old)| old.newest = Epoch::NONE);
+    for (name, frontend) in &mut old.by_name {
+        if is_first || !listed.contains(name) {
+            frontend.newest = Epoch::NONE;
+        }
+    }
     for name in listed {
         let old = old.by_name.entry(name).or_default();
         old.newest = old.newest.max(ANY_SESSION);
@@ -263,7 +266,9 @@ pub(crate) fn record_progress(
     index: LogIndex,
     part: &Handover,
 ) {
-    part.closed.iter().for_each(|(first, last)| old.closed.add(*first, *last));
+    for (first, last) in &part.closed {
+        old.closed.add(*first, *last);
+    }
     for range in part.ranges.iter().filter(|range| !range.closed && index > UNRELATED) {
         let owner = range.frontend.as_ref().and_then(|name| old.by_name.get_mut(name));
         if let Some(owner) = owner.filter(|owner| !owner.newest.is_none()) {

@@ -91,8 +91,8 @@ impl ImportChecker<'_> {
         }
         let candidate = Candidate::from_wire(raw, replace).map_err(|error| error.to_string())?;
         let prefix = candidate.prefix;
-        let network = self.cluster.network.as_ref().filter(|_| self.cluster.identity.is_some());
-        let network = network.ok_or("there is no network configuration yet: apply one first")?;
+        let network =
+            self.cluster.active_network().ok_or("there is no network configuration yet: apply one first")?;
         let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == candidate.kind && state.offers(prefix));
         if let Some(reserved) = self.reservations.at(prefix).next()
@@ -147,7 +147,8 @@ impl ImportChecker<'_> {
         }
         let own =
             self.fixed_leases_at(prefix).find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
-        let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
+        let may_be_fixed = reserved.prefix == prefix && !raw.declined;
+        let key = if may_be_fixed { reserved.host.as_ref() } else { None };
         let key = key.filter(|key| key.iaid().is_none_or(|iaid| iaid == raw.iaid));
         let matches_host = match key {
             Some(key) if self.names_line_of(duid, key) => Some(true),
@@ -166,10 +167,13 @@ impl ImportChecker<'_> {
         };
         // If it is unknown whether the client is the host, keep it as a pool lease. If it is the host, it is still
         // served meanwhile.
-        if let Some(link) = link.filter(|_| matches_host.unwrap_or(own.is_some() || !is_in_pool)) {
+        let counts_as_host = matches_host.unwrap_or(own.is_some() || !is_in_pool);
+        if counts_as_host && let Some(link) = link {
             let lease = self.imported_lease(raw, prefix, candidate.binding(link.id), None);
             Ok(Some(Import::Fixed(lease, matches_host.is_some())))
-        } else if let Some(own) = own.filter(|_| reserved.host.is_none()) {
+        } else if let Some(own) = own
+            && reserved.host.is_none()
+        {
             // The reservation is ending, and waits for this lease.
             Ok(Some(if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
                 Import::Nothing(ImportChange::Known)
@@ -286,9 +290,10 @@ impl ImportChecker<'_> {
         pool: Option<&Pool>,
     ) -> Lease {
         // dhcpd keeps declined addresses indefinitely.
-        let limit = pool
-            .filter(|_| raw.declined)
-            .map_or(Lifetime::INFINITE, |pool| Lifetime::from_duration_floor(pool.decline_quarantine));
+        let limit = match pool {
+            Some(pool) if raw.declined => Lifetime::from_duration_floor(pool.decline_quarantine),
+            _ => Lifetime::INFINITE,
+        };
         let remaining = Lifetime::from_wire(raw.left_secs).min(limit);
         let valid = Lifetime::from_wire(raw.valid_lifetime_secs).min(limit).max(remaining);
         let age_ms = u64::from(valid.to_wire() - remaining.to_wire()) * 1000;

@@ -42,8 +42,10 @@ pub(super) fn left_at(
     relationship: RelationshipId,
     session: &Session,
 ) -> Option<LogIndex> {
-    let members =
-        sessions.relationships.get(&relationship).filter(|_| cluster.format >= FORMAT_MEMBERSHIP)?;
+    if cluster.format < FORMAT_MEMBERSHIP {
+        return None;
+    }
+    let members = sessions.relationships.get(&relationship)?;
     members.frontends.get(&session.frontend).copied().flatten()
 }
 
@@ -69,9 +71,9 @@ pub(super) fn relationships_on(
     pools: &PoolTable,
     link: LinkId,
 ) -> impl Iterator<Item = RelationshipId> {
-    let network = cluster.network.iter().filter(|_| cluster.format >= FORMAT_LINKS_WITHOUT_POOLS);
+    let network = if cluster.format >= FORMAT_LINKS_WITHOUT_POOLS { cluster.network.as_ref() } else { None };
     let with_pool = pools.on_link(link).map(|p| p.pool.relationship);
-    network.flat_map(move |network| network.relationships_on(link)).chain(with_pool)
+    network.into_iter().flat_map(move |network| network.relationships_on(link)).chain(with_pool)
 }
 
 /// The pools whose leases a frontend may know, retired ones included. Of those with the same limits, only one.

@@ -18,7 +18,10 @@ pub(super) fn claim(
     name: &NameState,
     is_used_by_host: impl FnOnce() -> bool,
 ) -> Option<(String, NameClaim)> {
-    let network = cluster.network.as_ref().filter(|_| !name.has_flag(FLAG_N))?;
+    let network = cluster.network.as_ref()?;
+    if name.has_flag(FLAG_N) {
+        return None;
+    }
     let fqdn_of = |host: &Host| {
         let hostname = host.hostname()?;
         if host.settings().hostname.contains('.') {

@@ -86,7 +86,10 @@ fn covers(new: &NameRow, row: &NameRow) -> bool {
 /// The row for the next name, if only the PTR removal remains of `row`. The new row inherits that removal, so an
 /// unreachable or refusing reverse zone never blocks an AAAA record.
 fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
-    let old = row.reverse.as_ref().filter(|_| row.removing && row.forward.is_none())?;
+    if !row.removing || row.forward.is_some() {
+        return None;
+    }
+    let old = row.reverse.as_ref()?;
     match &mut new.reverse {
         // The row's own PTR record is not sent before the older one is removed.
         Some(update) if update.zone == old.zone => {
@@ -143,7 +146,9 @@ impl NameWriter<'_> {
                 ..row
             };
         }
-        row.forward = network.forward_zone(&row.fqdn).filter(|_| name.has_flag(FLAG_S)).map(waiting);
+        if name.has_flag(FLAG_S) {
+            row.forward = network.forward_zone(&row.fqdn).map(waiting);
+        }
         row.reverse = network.reverse_zone(lease.prefix.bits()).map(waiting);
         if row.forward.is_none() && row.reverse.is_none() {
             return None;
@@ -168,12 +173,20 @@ impl NameWriter<'_> {
         let same_ia = siblings
             .filter_map(|(at, _)| self.held(at))
             .filter(|other| other.binding.iaid == lease.binding.iaid);
-        let rivals = (row.claim() == NameClaim::Host).then(|| self.rivals(row)).into_iter().flatten();
-        let (same_host, outranked): (Vec<_>, Vec<_>) = rivals
-            .filter(|(at, _)| *at != lease.prefix.bits())
-            .partition(|(_, other)| other.claim() == NameClaim::Host);
-        let mut stale: Vec<_> = outranked.into_iter().map(|(at, _)| at).collect();
-        for other in same_ia.chain(same_host.into_iter().filter_map(|(at, _)| self.held(at))) {
+        let (mut same_host, mut stale) = (Vec::new(), Vec::new());
+        if row.claim() == NameClaim::Host {
+            for (at, other) in self.rivals(row) {
+                if at == lease.prefix.bits() {
+                    continue;
+                }
+                if other.claim() == NameClaim::Host {
+                    same_host.push(at);
+                } else {
+                    stale.push(at);
+                }
+            }
+        }
+        for other in same_ia.chain(same_host.into_iter().filter_map(|at| self.held(at))) {
             let is_neighbour =
                 other.binding.duid != lease.binding.duid && other.binding.link == lease.binding.link;
             let rank =
@@ -184,7 +197,9 @@ impl NameWriter<'_> {
                 Ordering::Equal => {}
             }
         }
-        stale.retain(|_| !is_unconfirmed(self.leases, self.reservations, lease.prefix));
+        if !stale.is_empty() && is_unconfirmed(self.leases, self.reservations, lease.prefix) {
+            stale.clear();
+        }
         Some(stale)
     }
 
@@ -205,7 +220,9 @@ impl NameWriter<'_> {
     fn sync_address(&mut self, address: u128, lease: Option<&Lease>) {
         let (desired, stale) = lease.and_then(|lease| self.desired_name_and_stale(lease)).unzip();
         self.reconcile_name(address, desired);
-        stale.into_iter().flatten().for_each(|address| self.reconcile_name(address, None));
+        for address in stale.unwrap_or_default() {
+            self.reconcile_name(address, None);
+        }
     }
 
     /// Updates the rows affected by an entry's changes to hosts. `released` has the hostnames of changed store hosts.
@@ -281,7 +298,9 @@ impl NameWriter<'_> {
     /// Queues a restored row's updates again, because the old cluster may have removed its records.
     pub(crate) fn requeue_restored(&mut self, address: u128) {
         self.dns.detach(address, self.cluster.applied);
-        if let Some(row) = self.dns.get(&address).filter(|_| self.cluster.format >= FORMAT_RECOVERY) {
+        if self.cluster.format >= FORMAT_RECOVERY
+            && let Some(row) = self.dns.get(&address)
+        {
             self.requeue_name(address, row.removing);
         }
     }
@@ -301,7 +320,9 @@ impl NameWriter<'_> {
         let is_taken = |(_, row): &(u128, &NameRow)| row.state() == UpdateState::Taken;
         let Some((_, next)) = self.dns.named(fqdn).take(ROWS_PER_NAME_MAX).find(is_taken) else { return };
         let addresses: Vec<_> = self.dns.siblings(next).filter(is_taken).map(|(at, _)| at).collect();
-        addresses.into_iter().for_each(|address| self.requeue_name(address, false));
+        for address in addresses {
+            self.requeue_name(address, false);
+        }
     }
 
     pub(crate) fn apply_results(&mut self, results: &[v1::NameResult]) -> Outcome {

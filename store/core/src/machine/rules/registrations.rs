@@ -120,7 +120,7 @@ impl Registrar<'_> {
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.cluster.time;
         // First-release frontends do not report relays.
-        let extra = update.extra.clone().or_else(|| recorded?.extra.clone()).filter(|_| as_reported);
+        let extra = if as_reported { update.extra.clone().or_else(|| recorded?.extra.clone()) } else { None };
         if let Some(recorded) = recorded {
             // Reports from different frontends may be reordered; those from one frontend cannot.
             if recorded.epoch != epoch || !as_reported {
@@ -173,11 +173,10 @@ impl Registrar<'_> {
     /// Expires registrations on links where the new configuration disables them; timers then remove them in bounded
     /// steps. This lets an operator clear infinite registrations.
     pub(crate) fn close_registrations(&mut self) {
-        let Some(network) =
-            self.cluster.network.clone().filter(|_| self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES)
-        else {
+        if self.cluster.format < FORMAT_REGISTRATION_LIFETIMES {
             return;
-        };
+        }
+        let Some(network) = self.cluster.network.clone() else { return };
         let is_over = |r: &Registration| {
             r.valid_until > self.cluster.time
                 && !network.link(r.link).is_some_and(|link| link.register_addresses)

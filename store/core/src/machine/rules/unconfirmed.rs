@@ -57,7 +57,9 @@ pub(crate) fn mark_restored(
             LeaseState::Free => Confirmation::Confirmed,
             _ => doubt(lease.confirmation, Some(lease)),
         });
-        changed.into_iter().for_each(|prefix| cluster.touch(RowKey::Lease(prefix)));
+        for prefix in changed {
+            cluster.touch(RowKey::Lease(prefix));
+        }
     }
     // A port reservation and a waiting one change clients without any change to the hosts.
     let doubtful = reservations.iter().filter(|record| {
@@ -169,7 +171,7 @@ fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> 
 
 /// The addresses whose own wait is over. Empty unless there are records to look for.
 fn past_their_wait(cluster: &Cluster, has_records: bool) -> impl Iterator<Item = Span> {
-    let ends = (has_records && !cluster.restoring).then(|| cluster.holds.ends());
+    let ends = if has_records && !cluster.restoring { Some(cluster.holds.ends()) } else { None };
     ends.into_iter().flatten().filter(|(_, end)| *end <= cluster.time).map(|(span, _)| span)
 }
 

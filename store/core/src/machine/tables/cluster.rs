@@ -81,6 +81,11 @@ impl Cluster {
         self.identity.as_ref().map_or(ClusterId::NONE, id)
     }
 
+    /// The configuration, unless it comes from the staged rows of a restore.
+    pub(crate) fn active_network(&self) -> Option<&Arc<Network>> {
+        if self.identity.is_some() { self.network.as_ref() } else { None }
+    }
+
     /// Whether grants may be suspended because the old cluster's promises are unknown.
     pub(crate) fn grants_are_held(&self) -> bool {
         self.old_promises_may_hold() && !self.old_frontends.is_complete()

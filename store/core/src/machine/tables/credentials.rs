@@ -109,18 +109,22 @@ impl Credentials {
             return Err(Refusal::NameTaken(new.name.clone()));
         }
         self.put(new, now, is_bound)?;
-        let used = self.0.tokens.iter_mut().filter(|row| row.hash == new.token_hash);
-        used.filter_map(|row| row.info.as_mut())
-            .for_each(|token| token.uses_left = token.uses_left.saturating_sub(1));
+        for row in &mut self.0.tokens {
+            if row.hash == new.token_hash
+                && let Some(token) = &mut row.info
+            {
+                token.uses_left = token.uses_left.saturating_sub(1);
+            }
+        }
         Ok(())
     }
 
     fn update(&mut self, holder: &HolderRow, change: impl Fn(&mut HolderRow)) {
-        self.0
-            .holders
-            .iter_mut()
-            .filter(|old| old.role == holder.role && old.name == holder.name)
-            .for_each(change);
+        for old in &mut self.0.holders {
+            if old.role == holder.role && old.name == holder.name {
+                change(old);
+            }
+        }
     }
 
     fn put(&mut self, new: &HolderRow, now: i64, revokes_earlier: bool) -> Result<(), Refusal> {

@@ -97,7 +97,9 @@ impl DataLossTable {
         if record.is_rollback {
             self.held.add(0, u128::MAX);
         }
-        record.session.spans.iter().for_each(|(first, last)| self.held.add(*first, *last));
+        for (first, last) in &record.session.spans {
+            self.held.add(*first, *last);
+        }
         self.records.push(record);
     }
 

@@ -134,7 +134,9 @@ impl HookTable {
                 hook.delivered += 1;
             }
         }
-        results.dropped.iter().for_each(|number| self.drop_event(results.hook, *number, now));
+        for number in &results.dropped {
+            self.drop_event(results.hook, *number, now);
+        }
         Outcome::Recorded
     }
 

@@ -156,7 +156,9 @@ impl HostTable {
             self.by_key = HostIndex::with_capacity(hosts.len());
             for (number, host) in &hosts {
                 names.push((first_bytes(&host.name), ByName(*number, Arc::clone(host))));
-                hostnames.extend(host.hostname().map(|hostname| (hostname.into_boxed_str(), *number)));
+                if let Some(hostname) = host.hostname() {
+                    hostnames.push((hostname.into_boxed_str(), *number));
+                }
                 self.index_key_and_suffixes(host);
             }
             names.sort_unstable_by(|one, other| {
@@ -168,7 +170,9 @@ impl HostTable {
             hostnames.sort_by_cached_key(|(hostname, _)| first_bytes(hostname));
             self.by_hostname = hostnames.into_iter().collect();
         } else {
-            hosts.iter().for_each(|(number, host)| self.index(*number, host));
+            for (number, host) in &hosts {
+                self.index(*number, host);
+            }
         }
         for (number, host) in hosts {
             self.records.append(ByNumber(number, host));
@@ -176,7 +180,9 @@ impl HostTable {
     }
 
     fn index(&mut self, number: u64, host: &Arc<Host>) {
-        self.by_hostname.extend(host.hostname().map(|hostname| (hostname.into(), number)));
+        if let Some(hostname) = host.hostname() {
+            self.by_hostname.insert((hostname.into(), number));
+        }
         self.by_name.insert(ByName(number, Arc::clone(host)));
         self.index_key_and_suffixes(host);
     }
@@ -215,6 +221,8 @@ impl HostTable {
 /// Orders most names without a cache miss per comparison.
 fn first_bytes(name: &str) -> [u64; 3] {
     let mut words = [[0; 8]; 3];
-    words.as_flattened_mut().iter_mut().zip(name.bytes()).for_each(|(to, byte)| *to = byte);
+    for (to, byte) in words.as_flattened_mut().iter_mut().zip(name.bytes()) {
+        *to = byte;
+    }
     words.map(u64::from_be_bytes)
 }

@@ -93,11 +93,11 @@ impl OldFrontends {
     /// After a complete handover, the lost cluster's log index up to which the frontends knew every lease at an
     /// address. 0 if there is none.
     pub(crate) fn known_as_of(&self, prefix: Prefix) -> LogIndex {
+        if self.closed.intersects(prefix.bits(), prefix.last_bits()) {
+            return LogIndex(0);
+        }
         let indexes = self.by_name.values().filter(|old| !old.newest.is_none()).map(|old| old.index);
-        indexes
-            .min()
-            .filter(|_| !self.closed.intersects(prefix.bits(), prefix.last_bits()))
-            .unwrap_or_default()
+        indexes.min().unwrap_or_default()
     }
 
     pub(crate) fn to_row(&self, format_version: u32) -> Option<v1::HandoverRow> {

@@ -69,7 +69,9 @@ impl ReservationTable {
             Some(old) => self.unindex(&old),
             None => {
                 self.lengths.add(new.prefix);
-                self.previous.extend(new.lease.is_some().then_some((new.prefix, None)));
+                if new.lease.is_some() {
+                    self.previous.push((new.prefix, None));
+                }
             }
         }
         self.index(&new, is_waiting);
@@ -114,7 +116,9 @@ impl ReservationTable {
 
     fn index(&mut self, reservation: &Reservation, is_waiting: bool) {
         let Reservation { prefix, confirmation, ref lease, .. } = *reservation;
-        self.by_expiry.extend(lease.as_ref().map(|lease| (lease.valid_until, prefix)));
+        if let Some(lease) = lease {
+            self.by_expiry.insert((lease.valid_until, prefix));
+        }
         if !confirmation.is_confirmed() {
             self.unconfirmed.insert((confirmation, prefix));
         }
@@ -226,7 +230,9 @@ impl ReservationTable {
         record.assigned_since = record.assigned_since.map(|_| applied);
         if let Some(wait) = &mut record.wait {
             wait.taken_from_pools = wait.taken_from_pools.map(|_| applied);
-            wait.former.iter_mut().for_each(|former| former.since = applied);
+            if let Some(former) = &mut wait.former {
+                former.since = applied;
+            }
         } else if record.is_port() && record.shared.access == Access::Open {
             // A client may have claimed it after the export.
             record.stop(applied, ClusterTime::ZERO);
@@ -244,7 +250,9 @@ impl ReservationTable {
     /// Checks the indexes and `bounds_max` against the records.
     pub(crate) fn check(&self) -> Result<(), String> {
         let mut lengths = PrefixLengths::default();
-        self.iter().for_each(|record| lengths.add(record.shared.prefix));
+        for record in self.iter() {
+            lengths.add(record.shared.prefix);
+        }
         let waiting = self.iter().filter(|record| record.is_waiting()).map(|record| &record.shared.prefix);
         let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
         let consistent = lengths == self.lengths

@@ -54,7 +54,9 @@ fn open_pools(fx: &Fixture) -> Vec<String> {
     for pool in &network.pools {
         let grants = fx.request(a, pool.id, 1).iter().any(|(_, event)| matches!(event, StoreEvent::Range(_)));
         assert_eq!(grants, !fx.machine.held_pools().contains_key(pool.name.as_str()), "{}", pool.name);
-        open.extend(grants.then(|| pool.name.clone()));
+        if grants {
+            open.push(pool.name.clone());
+        }
     }
     open
 }

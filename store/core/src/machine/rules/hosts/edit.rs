@@ -43,7 +43,7 @@ pub(crate) fn put_hosts(
     replace: bool,
     out: &mut Applied,
 ) -> Outcome {
-    let Some(network) = writer.cluster.network.clone().filter(|_| writer.cluster.identity.is_some()) else {
+    let Some(network) = writer.cluster.active_network().cloned() else {
         let refusal = result(Err("there is no network configuration yet: apply one first".to_owned()));
         return Outcome::Hosts(vec![refusal; hosts.len()]);
     };

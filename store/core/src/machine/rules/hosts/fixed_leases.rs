@@ -40,7 +40,9 @@ pub(crate) fn apply_fixed(
         let Some(new) = new else { continue };
         writer.activity.record_request(update);
         let notify = !is_plain_renewal(&old.shared, &new.shared);
-        if let Some(lease) = new.shared.lease.as_ref().filter(|_| update.kind != UpdateKind::Adopt) {
+        if update.kind != UpdateKind::Adopt
+            && let Some(lease) = &new.shared.lease
+        {
             if let Some(former) = &old.shared.lease
                 && former.binding != lease.binding
                 && (new.is_by_line || new.link == ANY_LINK && new.shared.host.is_some())

@@ -91,7 +91,9 @@ impl HostMerge<'_> {
             .take_while(|prefix| reservation_position(*prefix) <= covered.last)
             .filter(|prefix| !prefixes.contains(prefix) && self.is_newest_at(&reservation_position(*prefix)))
             .collect();
-        ended.into_iter().for_each(|prefix| self.end_reservation(prefix, out));
+        for prefix in ended {
+            self.end_reservation(prefix, out);
+        }
     }
 
     fn merge_host(&mut self, host: &Arc<Host>, out: &mut Applied) {

@@ -66,7 +66,9 @@ pub(crate) fn record_all(
                     && known.state == LeaseState::Active
                     && is_certain(cluster, known)
             });
-            if let Some(rival) = rival.filter(|_| part.confirmation.is_confirmed()) {
+            if let Some(rival) = rival
+                && part.confirmation.is_confirmed()
+            {
                 record_two_clients(writer, sender, &update, &rival);
             }
             let home = LeasePool { pool: pool.id, relationship: pool.relationship };

@@ -137,8 +137,9 @@ pub(super) fn promise_existing(
         record_replacement(writer.sessions, writer.pools, writer.activity, record, epoch);
     }
     let migrates = lease.pool != home.pool;
-    let before = writer.pools.get(&lease.pool).filter(|_| migrates).map(|state| state.pool.relationship);
+    let mut former_relationship = None;
     if migrates {
+        former_relationship = writer.pools.get(&lease.pool).map(|state| state.pool.relationship);
         lease = lease_in_pool(writer.pools, home.pool, &lease);
     }
     stamp(writer.cluster, &mut lease, epoch);
@@ -160,8 +161,10 @@ pub(super) fn promise_existing(
     writer.put(lease);
     // Include the sender if it revived the record, because its stream has already reported the lease as ended.
     writer.emit_lease(update, home.audience(epoch, revived || requarantined || migrates), out);
-    if let Some(before) = before.filter(|before| *before != home.relationship) {
-        writer.emit_lease(update, Audience::Relationship(before), out);
+    if let Some(former) = former_relationship
+        && former != home.relationship
+    {
+        writer.emit_lease(update, Audience::Relationship(former), out);
     }
     Ok(())
 }

@@ -57,9 +57,11 @@ fn apply_update(
     let home = LeasePool { pool: pool.pool.id, relationship: pool.pool.relationship };
     let record = writer.leases.get_for_update(update.prefix);
     fence(writer, epoch, update, pool, record.as_deref())?;
-    let bounded = (writer.cluster.format >= FORMAT_TIMES_BOUNDED)
-        .then(|| clamp_times(writer.cluster, writer.sessions, epoch, update, pool, record.as_deref()))
-        .flatten();
+    let bounded = if writer.cluster.format >= FORMAT_TIMES_BOUNDED {
+        clamp_times(writer.cluster, writer.sessions, epoch, update, pool, record.as_deref())
+    } else {
+        None
+    };
     writer.activity.counters.times_bounded +=
         u64::from(bounded.as_ref().is_some_and(|clamped| !is_same_promise(update, clamped)));
     let update = bounded.as_ref().unwrap_or(update);
@@ -109,8 +111,10 @@ fn fence(
     });
     // Ignore `acked_until` if the frontend was removed from the configuration, or the session could keep raising
     // it and never fully expire. The store still waits for its promises (R2).
-    let assignment = assignment.filter(|_| is_extendable(writer.cluster, session));
-    let acked_until = assignment.map_or(ClusterTime::ZERO, |r| r.acked_until);
+    let acked_until = match assignment {
+        Some(record) if is_extendable(writer.cluster, session) => record.acked_until,
+        _ => ClusterTime::ZERO,
+    };
     if is_fully_expired(writer.cluster, session, pool, acked_until) && !is_off(Mechanism::LateUpdates) {
         return Err(UpdateRefusal::Fenced);
     }

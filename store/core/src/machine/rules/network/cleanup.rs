@@ -120,7 +120,10 @@ fn sweep(
     out: &mut Applied,
 ) {
     let Some(state) = reclaimer.pools.get(&id) else { return };
-    let Some(from) = state.sweep_from.filter(|_| *budget > 0) else { return };
+    let Some(from) = state.sweep_from else { return };
+    if *budget == 0 {
+        return;
+    }
     // Of all prefixes that begin at this address, the shortest sorts first.
     let start = Prefix::new(from, 128 - from.trailing_zeros()).unwrap_or(Prefix::address(from));
     let end = Prefix::address(state.pool.geometry.last_bits());

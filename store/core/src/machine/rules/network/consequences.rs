@@ -165,7 +165,9 @@ fn new_pools<'w>(cluster: &'w Cluster, new: &'w v1::Network) -> NewPools<'w> {
         let server = servers.get(pool.name.as_str()).copied().flatten();
         offers.entry(shape(pool)).or_default().push(NewPool { first, last, server, classes: &pool.classes });
     }
-    offers.values_mut().for_each(|offers| offers.sort_unstable_by_key(|offered| offered.first));
+    for pools in offers.values_mut() {
+        pools.sort_unstable_by_key(|pool| pool.first);
+    }
     offers
 }
 

@@ -138,8 +138,13 @@ pub(super) fn migrate_lease(
     let (before, now) = (relationship_of(&lease.pool), relationship_of(&successor));
     let lease = lease_in_pool(writer.pools, successor, &lease);
     let shared = Arc::new(lease.clone());
-    for relationship in now.into_iter().chain(before.filter(|_| before != now)) {
+    if let Some(relationship) = now {
         out.emit(Audience::Relationship(relationship), StoreEvent::Lease(Arc::clone(&shared)));
+    }
+    if before != now
+        && let Some(relationship) = before
+    {
+        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(shared));
     }
     writer.put(lease);
 }

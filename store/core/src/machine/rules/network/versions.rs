@@ -68,9 +68,15 @@ pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
 }
 
 pub(crate) fn clear_ids(wire: &mut v1::Network) {
-    wire.links.iter_mut().for_each(|l| l.id = 0);
-    wire.pools.iter_mut().for_each(|p| p.id = 0);
-    wire.relationships.iter_mut().for_each(|r| r.id = 0);
+    for link in &mut wire.links {
+        link.id = 0;
+    }
+    for pool in &mut wire.pools {
+        pool.id = 0;
+    }
+    for relationship in &mut wire.relationships {
+        relationship.id = 0;
+    }
 }
 
 /// Saves the configuration just applied, dropping the oldest versions beyond the limits.

@@ -33,8 +33,9 @@ pub(super) fn closed_in<'m>(
     pool: &'m PoolState,
 ) -> impl Iterator<Item = (Epoch, u64)> + 'm {
     let is_exact = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let former = is_exact.then(|| pools.former_pools(pool)).into_iter().flatten();
-    let all = std::iter::once(pool).chain(former).flat_map(|source| {
+    let former = if is_exact { Some(pools.former_pools(pool)) } else { None };
+    let sources = std::iter::once(pool).chain(former.into_iter().flatten());
+    let all = sources.flat_map(|source| {
         ranges.of_pool(source.pool.id).closed.iter().map(move |(epoch, count)| (source, *epoch, *count))
     });
     let convert = move |(source, epoch, count)| {

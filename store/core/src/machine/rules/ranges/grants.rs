@@ -114,7 +114,7 @@ fn grant(
         }
     }
     let remaining_share = remaining_share(allocator, request.pool, epoch, &frontend);
-    if let Some(index) = request.index.filter(|_| is_new_format) {
+    if is_new_format && let Some(index) = request.index {
         let requested = RangeId { pool: request.pool, index };
         if remaining_share > 0
             && !has_random_ranges(allocator.cluster, pool)

@@ -28,7 +28,10 @@ pub(crate) fn held_until(cluster: &Cluster, state: &PoolState) -> Option<Cluster
 /// Frees the ranges in which a frontend has handed over every lease.
 pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
     let cluster = allocator.cluster;
-    let Some(network) = cluster.network.as_ref().filter(|_| cluster.old_promises_may_hold()) else { return };
+    let Some(network) = &cluster.network else { return };
+    if !cluster.old_promises_may_hold() {
+        return;
+    }
     for &(first, last) in owned {
         let Some(pool) = network.pools_at(Prefix::address(first)).next() else { continue };
         let Some((from, to)) = pool.geometry.slots_between(first, last) else { continue };
@@ -98,7 +101,7 @@ fn pick_during_wait(allocator: &mut RangeAllocator<'_>, pool: PoolId, budget: &m
     // granted ahead and returned.
     let may_use_free = allocator.cluster.format >= FORMAT_RECOVERY
         || allocator.pools.get(&pool).is_some_and(|state| state.ahead_next > 0);
-    if let Some(index) = allocator.ranges.of_pool(pool).free.first().filter(|_| may_use_free) {
+    if may_use_free && let Some(index) = allocator.ranges.of_pool(pool).free.first() {
         return RangeSearch::Found(*index, false);
     }
     pick_ahead(allocator, pool, budget)

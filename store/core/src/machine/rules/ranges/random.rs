@@ -24,7 +24,10 @@ const DRAWS_MAX: u64 = 16;
 pub(super) fn is_very_large(cluster: &Cluster, state: &PoolState) -> bool {
     let auto = cluster.written.as_ref().and_then(|written| written.auto.as_ref());
     let is_shard = configured_name(&state.pool.name) != state.pool.name;
-    let shards = auto.filter(|_| is_shard).map_or(1, |auto| auto.shards.max(1));
+    let shards = match auto {
+        Some(auto) if is_shard => auto.shards.max(1),
+        _ => 1,
+    };
     cluster.format >= FORMAT_RANDOM_RANGES
         && state.pool.kind == IaKind::Na
         && state.offered_last_slot >= VERY_LARGE_SLOTS / u64::from(shards) - 1

@@ -78,7 +78,9 @@ impl BindingIndex {
     pub(super) fn finish_loading(&mut self) {
         let mut loaded = std::mem::take(&mut self.loaded);
         loaded.sort_unstable_by_key(|(tag, ..)| shard_of(table_hash(*tag)));
-        loaded.into_iter().for_each(|(tag, hash, id)| self.insert_hashed(tag, hash, id));
+        for (tag, hash, id) in loaded {
+            self.insert_hashed(tag, hash, id);
+        }
     }
 
     fn insert_hashed(&mut self, tag: u32, hash: u64, id: RecordId) {

@@ -60,9 +60,10 @@ impl FreeingQueues {
     /// Returns the unscanned leases that ended at or before `acknowledged`, and marks them as scanned.
     pub(crate) fn scan(&mut self, relationship: RelationshipId, acknowledged: LogIndex) -> Vec<Prefix> {
         let scanned = self.scanned.get(&relationship).copied().unwrap_or_default();
-        let Some(queue) = self.awaiting.get(&relationship).filter(|_| acknowledged > scanned) else {
+        if acknowledged <= scanned {
             return Vec::new();
-        };
+        }
+        let Some(queue) = self.awaiting.get(&relationship) else { return Vec::new() };
         let after = (LogIndex(scanned.0.saturating_add(1)), Prefix::address(0));
         let passed: Vec<QueueKey> =
             queue.range(after..).take_while(|(index, _)| *index <= acknowledged).copied().collect();

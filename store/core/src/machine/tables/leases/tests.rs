@@ -116,7 +116,9 @@ fn agrees_with_a_plain_map() {
         let due = model.iter().map(|(prefix, (_, at))| (*at, *prefix)).min().filter(|(at, _)| *at <= now);
         assert!(due.is_none_or(|(at, _)| map.earliest_timer().unwrap() <= at));
         assert_eq!(map.first_due(now), due);
-        if let Some((_, prefix)) = due.filter(|_| step % 2 == 0) {
+        if let Some((_, prefix)) = due
+            && step % 2 == 0
+        {
             map.schedule(prefix, deadline);
             model.get_mut(&prefix).unwrap().1 = deadline;
         }
