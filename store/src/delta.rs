@@ -20,7 +20,9 @@ impl Writer<'_> {
     /// Writes the bits in which each number differs.
     #[inline]
     pub(crate) fn numbers<const N: usize>(&mut self, old: &[u64; N], new: &[u64; N]) {
-        old.iter().zip(new).for_each(|(old, new)| self.varint(old ^ new));
+        for (old, new) in old.iter().zip(new) {
+            self.varint(old ^ new);
+        }
     }
 
     /// Writes 0 if nothing changed. Otherwise writes the length of the common prefix plus 1, then the rest with its

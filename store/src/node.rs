@@ -482,6 +482,8 @@ impl StoreHandle {
             server.abort();
         }
         let history = lock(&self.replica).history.clone();
-        history.inspect(|history| history.close());
+        if let Some(history) = history {
+            history.close();
+        }
     }
 }

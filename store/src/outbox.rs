@@ -105,7 +105,9 @@ pub(crate) struct EventLimit(BTreeMap<&'static str, LocalTime>);
 impl EventLimit {
     pub(crate) fn admit(&mut self, kind: &'static str, now: LocalTime) -> bool {
         let is_due = self.0.get(kind).is_none_or(|at| *at + EVENT_INTERVAL <= now);
-        self.0.extend(is_due.then_some((kind, now)));
+        if is_due {
+            self.0.insert(kind, now);
+        }
         is_due
     }
 }

@@ -134,7 +134,10 @@ fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
     let decode = |text: &str| {
         let bytes =
             BASE64_NOPAD.decode(text.strip_prefix("whsec_")?.trim_end_matches('=').as_bytes()).ok()?;
-        Hmac::new_from_slice(&bytes).ok().filter(|_| (24..=64).contains(&bytes.len()))
+        if !(24..=64).contains(&bytes.len()) {
+            return None;
+        }
+        Hmac::new_from_slice(&bytes).ok()
     };
     let secrets: Option<Vec<_>> =
         String::from_utf8_lossy(&read(file)?).split_whitespace().map(decode).collect();

@@ -359,7 +359,10 @@ impl<R: Replicated> RaftNode<R> {
 
     fn leader_of(&self, forward: ForwardToLeader<Types>) -> Option<NodeAddress> {
         // A leader that has lost quorum names itself, although no leader is known.
-        let leader = forward.leader_node.filter(|_| forward.reason != ForwardReason::LeaseExpired)?;
+        if forward.reason == ForwardReason::LeaseExpired {
+            return None;
+        }
+        let leader = forward.leader_node?;
         Some(self.inner.channels.resolve(&leader))
     }
 

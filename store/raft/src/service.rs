@@ -403,7 +403,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             tokio::spawn(async move { channels.detect_move(&name, &address).await });
         }
         // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
-        let leader = leader.filter(|_| !self.inner.leader_lost.load(Ordering::Relaxed));
+        let leader = if self.inner.leader_lost.load(Ordering::Relaxed) { None } else { leader };
         Ok(Response::new(v1::RaftProbeAnswer {
             name: self.inner.config.name.clone(),
             raft_id: self.inner.raft_id,

@@ -96,7 +96,9 @@ impl Connection {
         let deadline = clock::now() + TRANSFER_TIMEOUT;
         let mut bytes = self.query(&self.apex()?, RecordType::AXFR).await?;
         let (mut stream, mut soa_records) = (self.stream.take(), 0);
-        while let Some(stream) = stream.as_mut().filter(|_| clock::now() < deadline) {
+        while let Some(stream) = stream.as_mut()
+            && clock::now() < deadline
+        {
             let response = Message::from_vec(&bytes).map_err(|error| self.problem(error))?;
             if response.response_code != ResponseCode::NoError {
                 return Err(self.problem(format!(
@@ -106,7 +108,9 @@ impl Connection {
             }
             soa_records +=
                 response.answers.iter().filter(|record| record.record_type() == RecordType::SOA).count();
-            response.answers.into_iter().for_each(&mut visit);
+            for record in response.answers {
+                visit(record);
+            }
             if soa_records >= 2 {
                 return Ok(());
             }

@@ -115,7 +115,9 @@ fn tokenize(text: &str) -> Vec<(usize, &str)> {
             _ => (rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c)).unwrap_or(rest.len()), true),
         };
         let (consumed, after) = rest.split_at(len);
-        tokens.extend(is_token.then(|| (line, consumed.trim_matches('"'))));
+        if is_token {
+            tokens.push((line, consumed.trim_matches('"')));
+        }
         (rest, line) = (after, line + consumed.matches('\n').count());
     }
     tokens
@@ -142,7 +144,9 @@ impl KeyFile {
         let file =
             self.path.as_ref().ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
         let now = clock::now();
-        self.keys.take_if(|(read_at, _)| *read_at + RELOAD_INTERVAL <= now);
+        if self.keys.as_ref().is_some_and(|(read_at, _)| *read_at + RELOAD_INTERVAL <= now) {
+            self.keys = None;
+        }
         let (_, keys) =
             self.keys.get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
         let signer = keys.as_ref().map_err(Clone::clone)?.get(key);

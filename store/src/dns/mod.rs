@@ -110,7 +110,11 @@ impl Term<'_> {
             }
             tokio::select! {
                 Some(finished) = self.in_flight.next() => self.finish(finished),
-                jobs = &mut committing => jobs.iter().for_each(|job| self.release(job)),
+                jobs = &mut committing => {
+                    for job in &jobs {
+                        self.release(job);
+                    }
+                }
                 () = dns_wake.notified() => {}
                 _ = poll.tick() => {}
             }
@@ -164,8 +168,9 @@ impl Term<'_> {
                 }
             }
         }
-        jobs.into_iter()
-            .for_each(|(name, configured, job)| self.start_job(name, configured.unwrap_or_default(), job));
+        for (name, configured, job) in jobs {
+            self.start_job(name, configured.unwrap_or_default(), job);
+        }
     }
 
     fn start_job(&mut self, name: String, configured: v1::Zone, job: NameJob) {

@@ -47,10 +47,12 @@ impl Search<'_> {
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
                 let machine = &lock(self.replica).machine;
-                let network = machine.network().filter(|_| machine.may_have_stray_names(clock::unix_ms()));
-                (network.cloned(), machine.grants_held_until(), machine.old_promises_may_hold())
+                let Some(network) = machine.network() else { continue };
+                if !machine.may_have_stray_names(clock::unix_ms()) {
+                    continue;
+                }
+                (network.clone(), machine.grants_held_until(), machine.old_promises_may_hold())
             };
-            let Some(network) = network else { continue };
             let stage = (network.version, held_until, is_waiting);
             if last_stage.replace(stage) != Some(stage) {
                 pause = PAUSE.0;
@@ -181,7 +183,9 @@ impl Search<'_> {
             let mut taken = Vec::new();
             for row in lock(self.replica).machine.names_from(start).take(NAMES_PER_BATCH) {
                 from = convert::address(&row.address, "address").ok().map(Bound::Excluded);
-                taken.extend((row.state() == UpdateState::Taken).then(|| row.address.clone()));
+                if row.state() == UpdateState::Taken {
+                    taken.push(row.address.clone());
+                }
             }
             self.retry(taken).await;
             tokio::task::yield_now().await;

@@ -206,7 +206,10 @@ async fn add_addresses<S: Server>(
         }
         unchanged.push(exact(name, DNSClass::IN, RData::TXT(text)));
     }
-    let mut attempts = Vec::from_iter(is_available.then(|| update(unchanged, &new_owner)));
+    let mut attempts = Vec::new();
+    if is_available {
+        attempts.push(update(unchanged, &new_owner));
+    }
     // The name may have been removed since the first attempt (RFC 4703 §5.3.2).
     attempts.push(if_unused);
     try_in_order(attempts, server).await
@@ -267,7 +270,10 @@ async fn remove_records<S: Server>(
 ) -> Result<Verdict, S::Problem> {
     let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(address.into())))];
     let code = server.send(Update { prerequisites: prerequisites.clone(), changes }).await?;
-    let Some(rest) = rest.filter(|_| code == ResponseCode::NoError) else { return Ok(removed(code)) };
+    if code != ResponseCode::NoError {
+        return Ok(removed(code));
+    }
+    let Some(rest) = rest else { return Ok(Verdict::Done) };
     prerequisites.extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
     let changes = vec![bare(name, DNSClass::ANY, rest)];
     Ok(removed(server.send(Update { prerequisites, changes }).await?))

@@ -53,8 +53,11 @@ impl Zone {
             (self.refusals_left, self.next_round) = (REFUSALS_PER_ROUND, now + ROUND_INTERVAL);
             self.cursor = self.cursor.filter(|cursor| Some(cursor) < refused.last());
         }
+        if self.refusals_left == 0 {
+            return None;
+        }
         let after = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
-        let next = *refused.range((after, Bound::Unbounded)).next().filter(|_| self.refusals_left > 0)?;
+        let next = *refused.range((after, Bound::Unbounded)).next()?;
         self.cursor = Some(next);
         Some(next.1)
     }

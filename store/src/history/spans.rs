@@ -38,8 +38,10 @@ pub(crate) fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
 /// Removes the period that a page of `changes` completes from the start of `rest`, and returns it.
 pub(crate) fn take_completed(rest: &mut TimeSpan, changes: &[Change], is_last: bool) -> TimeSpan {
     // The next page may have more changes from the same millisecond.
-    let last = changes.last().filter(|_| !is_last);
-    let reached = last.map_or(rest.until_unix_ms, |change| change.at_unix_ms.saturating_sub(1));
+    let reached = match changes.last() {
+        Some(change) if !is_last => change.at_unix_ms.saturating_sub(1),
+        _ => rest.until_unix_ms,
+    };
     let reached = reached.max(rest.from_unix_ms);
     span(std::mem::replace(&mut rest.from_unix_ms, reached), reached)
 }

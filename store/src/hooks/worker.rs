@@ -197,7 +197,11 @@ async fn deliver(
             Some((result, job)) = in_flight.next() => {
                 worker.finish(&mut lock(outbox.node.replica()), &job, result);
             }
-            numbers = &mut committing => numbers.into_iter().for_each(|number| worker.schedule.remove(number)),
+            numbers = &mut committing => {
+                for number in numbers {
+                    worker.schedule.remove(number);
+                }
+            }
             () = sleep(POLL_INTERVAL) => {}
         }
     }

@@ -62,7 +62,9 @@ pub(crate) async fn run(outbox: &Outbox, lookups: &[Opened]) {
             worker::run(requester)
         });
         // Clients that the last term's worker had taken would otherwise stay pending.
-        lock(replica).lookups.values_mut().for_each(LookupQueue::clear);
+        for queue in lock(replica).lookups.values_mut() {
+            queue.clear();
+        }
         tokio::join!(committing, sweep::run(replica, &committer), join_all(workers));
     };
     outbox.while_leading(|_| false, work).await;

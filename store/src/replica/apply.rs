@@ -78,7 +78,10 @@ impl Replicated for Replica {
         if self.manager.is_leading() || self.machine.cluster().is_none() {
             return None;
         }
-        drop(self.records.take_if(|guard| !guard.is_shared())?);
+        if self.records.as_ref().is_none_or(|guard| guard.is_shared()) {
+            return None;
+        }
+        self.records = None;
         self.search_index = SearchIndex::default();
         Some(self.machine.take_records())
     }

@@ -39,7 +39,10 @@ impl AuditQueue {
         }
         let mut records: Vec<_> = self.ended.drain(..).collect();
         for (record, is_proposed) in self.in_flight.values_mut() {
-            records.extend((!std::mem::replace(is_proposed, true)).then(|| record.clone()));
+            if !*is_proposed {
+                *is_proposed = true;
+                records.push(record.clone());
+            }
         }
         (!records.is_empty()).then_some(Command::RecordCalls(records))
     }
@@ -47,7 +50,9 @@ impl AuditQueue {
     /// Marks in-flight calls as not proposed. Earlier proposals may be lost while these calls' commands are still
     /// queued.
     pub(crate) fn reset_proposed(&mut self) {
-        self.in_flight.values_mut().for_each(|(_, is_proposed)| *is_proposed = false);
+        for (_, is_proposed) in self.in_flight.values_mut() {
+            *is_proposed = false;
+        }
     }
 
     pub(crate) fn admit_denied(&mut self, record: &AuditRecord) -> bool {

@@ -34,7 +34,9 @@ impl Replica {
             let fills: Vec<_> = self.full_pools.fills(&self.machine).collect();
             events.extend(self.full_pools.evaluate(at, fills.into_iter()));
         }
-        events.into_iter().for_each(|event| self.push_event(event));
+        for event in events {
+            self.push_event(event);
+        }
     }
 
     /// The status of each frontend that ever had a session.

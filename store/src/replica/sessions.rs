@@ -13,7 +13,6 @@ use leasehold_store_core::manager::{ConnectionId, LeaderClock, ManagerOutput, To
 use tokio::sync::mpsc;
 
 use super::Replica;
-use super::lookups::LookupQueue;
 use super::outbound::{Outbound, PushResult};
 use super::queries::Results;
 use crate::clock;
@@ -45,7 +44,9 @@ impl Replica {
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
         self.zone_problems.clear();
-        self.lookups.values_mut().for_each(LookupQueue::clear);
+        for queue in self.lookups.values_mut() {
+            queue.clear();
+        }
         self.manager.become_follower(leader_address);
         self.subscribers.clear();
         self.dispatch_outputs();

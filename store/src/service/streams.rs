@@ -28,8 +28,10 @@ pub(super) async fn send<P>(chunks: &mpsc::Sender<P>, chunk: P) -> bool {
 
 /// Fails if a caller's position is from another cluster.
 pub(super) fn require_own_label(replica: &Replica, label: u32) -> Result<(), Status> {
-    let error = || Status::out_of_range("the cluster has been restored or replaced: restart the watch");
-    replica.is_own_label(label).then_some(()).ok_or_else(error)
+    if !replica.is_own_label(label) {
+        return Err(Status::out_of_range("the cluster has been restored or replaced: restart the watch"));
+    }
+    Ok(())
 }
 
 /// Fails if this node may be far behind, unless stale data is acceptable.

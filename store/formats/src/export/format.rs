@@ -36,7 +36,9 @@ impl Export {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut encoder = Encoder::new(&self.header, false);
-        self.rows.iter().for_each(|(key, value)| encoder.push(key.clone(), value.clone()));
+        for (key, value) in &self.rows {
+            encoder.push(key.clone(), value.clone());
+        }
         encoder.end_section();
         encoder.bytes
     }

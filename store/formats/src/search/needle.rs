@@ -97,7 +97,11 @@ impl Needle {
     pub fn terms(&self) -> Vec<&[u8]> {
         let mut terms = vec![self.text().as_bytes(), self.name(), self.bytes(), &self.address[..]];
         // The bytes may be a Remote-Id with its enterprise number.
-        terms.extend(self.bytes().get(4..).filter(|_| self.only.is_none()));
+        if self.only.is_none()
+            && let Some(id) = self.bytes().get(4..)
+        {
+            terms.push(id);
+        }
         terms.extend(self.remote_id.iter().flat_map(|(_, id)| [id.text.as_bytes(), &id.bytes[..]]));
         terms.retain(|term| !term.is_empty());
         terms.dedup();
@@ -135,11 +139,8 @@ impl Needle {
                 let numbered = numbered.and_then(|(_, wanted)| wanted.compare(id));
                 self.value.compare(id).max(self.value.compare_bytes(value)).max(numbered)
             }
-            Field::RelayOptions => self
-                .value
-                .compare_bytes(value)
-                .filter(|_| self.bytes().len() >= RELAY_DATA_LEN_MIN)
-                .and(Some(false)),
+            Field::RelayOptions if self.bytes().len() < RELAY_DATA_LEN_MIN => None,
+            Field::RelayOptions => self.value.compare_bytes(value).and(Some(false)),
         }
     }
 }

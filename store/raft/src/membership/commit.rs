@@ -40,9 +40,10 @@ pub(crate) async fn commit_change<R: Replicated>(
 pub(crate) fn update_roster<R: Replicated>(inner: &Inner<R>) {
     let stored = inner.raft.metrics().borrow_watched().committed_membership_config.clone();
     let membership = stored.membership();
-    let Some(id) = stored.log_id().as_ref().filter(|_| membership.get_node(&inner.raft_id).is_some()) else {
+    let Some(id) = stored.log_id().as_ref() else { return };
+    if membership.get_node(&inner.raft_id).is_none() {
         return;
-    };
+    }
     // Of several incarnations of a name, a voter overrides a learner, and an incoming voter overrides both.
     let voters = membership.get_joint_config().iter().flatten().filter_map(|id| membership.get_node(id));
     let nodes = membership.nodes().map(|(_, node)| node).chain(voters);

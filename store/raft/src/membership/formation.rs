@@ -142,7 +142,8 @@ async fn probe_others<R: Replicated>(inner: &Inner<R>) -> ProbeResults {
 /// If `response` claims that `name` was removed, returns the leader, which alone can confirm that.
 fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Option<&'a v1::RaftMember> {
     let is_member = response.membership.as_ref()?.members.iter().any(|member| member.name == name);
-    response.leader.as_ref().filter(|_| !is_member && response.removed.iter().any(|removed| removed == name))
+    let is_removed = !is_member && response.removed.iter().any(|removed| removed == name);
+    if is_removed { response.leader.as_ref() } else { None }
 }
 
 /// Handles an RPC addressed to an earlier incarnation of this node, which shows that the caller's cluster has a

@@ -270,8 +270,10 @@ impl RaftNetworkV2<Types> for Peer {
         }
         match response {
             Ok(peer_vote) => {
-                if peer_vote == vote {
-                    fetch.get().inspect(|fetch: &&Fetch| fetch.complete());
+                if peer_vote == vote
+                    && let Some(fetch) = fetch.get()
+                {
+                    Fetch::complete(fetch);
                 }
                 Ok(SnapshotResponse::new(peer_vote))
             }

@@ -156,7 +156,10 @@ impl LeaderMonitor {
     pub(crate) fn log_blocked(&mut self, at: Instant, blocked: Option<BlockedElection>) {
         let is_due =
             self.blocked_logged_at.is_none_or(|last| at.saturating_duration_since(last) >= LOG_INTERVAL);
-        if let Some(blocked) = blocked.filter(|_| is_due && self.is_lost(at)) {
+        if let Some(blocked) = blocked
+            && is_due
+            && self.is_lost(at)
+        {
             self.blocked_logged_at = Some(at);
             // Log reference: A store node was reverted to older data, and the reachable nodes are missing committed
             // entries. **Do not restart the frontends.** Start the nodes listed in the message, or run

@@ -51,8 +51,9 @@ async fn heartbeat_if_due<R: Replicated>(inner: &Inner<R>) -> RaftInstant {
 /// When the leader's lease ends, if it is running. The election timeout starts only then. A vote that was loaded from
 /// disk, before `started`, has no lease.
 async fn lease_end<R: Replicated>(inner: &Inner<R>, started: RaftInstant) -> Option<RaftInstant> {
-    let contact =
-        inner.raft.with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
+    let contact = inner
+        .raft
+        .with_raft_state(|state| if state.vote_ref().committed { state.vote_last_modified() } else { None });
     let contact = contact.await.ok()?.filter(|at| *at > started)?;
     Some(contact + inner.config.timing.lease()).filter(|end| *end > RaftInstant::now())
 }

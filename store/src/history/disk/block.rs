@@ -66,7 +66,9 @@ impl Block {
     fn push(&mut self, (old_numbers, old_strings): Fields<'_>, change: &Change) {
         let (mut out, (numbers, strings)) = (Writer(&mut self.bytes), fields(change));
         out.numbers(&old_numbers, &numbers);
-        old_strings.iter().zip(&strings).for_each(|(old, new)| out.bytes(old, new));
+        for (old, new) in old_strings.iter().zip(&strings) {
+            out.bytes(old, new);
+        }
         subject::for_each(change, |subject| {
             // The sources of a MAC address usually agree.
             let hash = subject.hash();

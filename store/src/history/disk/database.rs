@@ -38,8 +38,12 @@ impl Database {
             return Ok(HistoryMark { next_outgoing: mark.next_outgoing, ..own });
         }
         // The node was just upgraded, possibly for the second time.
-        own.recorded.into_iter().for_each(|span| spans::add(&mut mark.recorded, span));
-        own.outages.into_iter().for_each(|span| spans::add(&mut mark.outages, span));
+        for span in own.recorded {
+            spans::add(&mut mark.recorded, span);
+        }
+        for span in own.outages {
+            spans::add(&mut mark.outages, span);
+        }
         mark.lengths_bits.retain(|bits| !own.lengths_bits.contains(bits));
         mark.lengths_bits.extend(own.lengths_bits);
         Ok(mark)

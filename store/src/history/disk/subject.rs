@@ -43,7 +43,9 @@ impl Subject<'_> {
 /// them, and until then the lease itself can be found.
 pub(super) fn for_each(change: &Change, mut visit: impl FnMut(Subject<'_>)) {
     let Some(holder) = &change.holder else { return };
-    holder.prefix.iter().for_each(|prefix| visit(Subject::Prefix(prefix)));
+    if let Some(prefix) = &holder.prefix {
+        visit(Subject::Prefix(prefix));
+    }
     visit(Subject::Client(&holder.duid));
     if change.kind() != ChangeKind::Renewed {
         for (field, term) in Identifiers::of_holder(holder).terms() {

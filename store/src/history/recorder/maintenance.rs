@@ -14,11 +14,9 @@ impl History {
         let first_day = retained_from - retained_from % DAY_MS;
         let mut summary = locked(&self.summary);
         summary.mark.recorded.retain(|span| span.until_unix_ms >= first_day);
-        summary
-            .mark
-            .recorded
-            .iter_mut()
-            .for_each(|span| span.from_unix_ms = span.from_unix_ms.max(first_day));
+        for span in &mut summary.mark.recorded {
+            span.from_unix_ms = span.from_unix_ms.max(first_day);
+        }
         summary.mark.outages.retain(|outage| outage.until_unix_ms >= first_day);
         drop((summary, guard));
         self.db()?.drop_before(retained_from)

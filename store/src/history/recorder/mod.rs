@@ -145,8 +145,12 @@ impl History {
         // A new node writes no lines for changes that predate it.
         let lines_from = self.lines.as_ref().map_or(0, |_| summary.mark.lines_from_unix_ms);
         changes.retain(|change| (1..=change.at_unix_ms).contains(&lines_from));
-        page.complete.into_iter().for_each(|span| spans::add(&mut summary.mark.recorded, span));
-        page.outages.into_iter().for_each(|span| spans::add(&mut summary.mark.outages, span));
+        for span in page.complete {
+            spans::add(&mut summary.mark.recorded, span);
+        }
+        for span in page.outages {
+            spans::add(&mut summary.mark.outages, span);
+        }
         self.write(&blocks, changes, &mut summary.mark)?;
         *locked(&self.summary) = summary;
         Ok(())
@@ -191,7 +195,9 @@ impl Summary {
             if at_unix_ms < mark.at_unix_ms {
                 for spans in [&mut mark.recorded, &mut mark.outages] {
                     spans.retain(|span| span.from_unix_ms <= at_unix_ms);
-                    spans.iter_mut().for_each(|span| span.until_unix_ms = span.until_unix_ms.min(at_unix_ms));
+                    for span in spans {
+                        span.until_unix_ms = span.until_unix_ms.min(at_unix_ms);
+                    }
                 }
             }
             let elapsed_ms = time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));

@@ -30,7 +30,9 @@ impl History {
         let Summary { mark, is_contiguous, .. } = locked(&self.summary).clone();
         let mut recorded = mark.recorded;
         recorded.retain(|span| span.until_unix_ms >= retained_from);
-        recorded.iter_mut().for_each(|span| span.from_unix_ms = span.from_unix_ms.max(retained_from));
+        for span in &mut recorded {
+            span.from_unix_ms = span.from_unix_ms.max(retained_from);
+        }
         if is_current && is_contiguous {
             spans::add(&mut recorded, span(mark.at_unix_ms, u64::MAX));
         }
@@ -103,7 +105,9 @@ impl History {
                 true
             })?;
         }
-        current.into_iter().for_each(|change| assignments.push(change));
+        for change in current {
+            assignments.push(change);
+        }
         Ok(assignments.finish(now_unix_ms))
     }
 

@@ -28,7 +28,7 @@ impl PackedChanges {
             let (old, new) = (old.as_deref(), new.as_deref());
             let is_renewal =
                 old.zip(new).is_some_and(|(old, new)| old.binding == new.binding && old.extra == new.extra);
-            let old = old.filter(|_| !is_renewal);
+            let old = if is_renewal { None } else { old };
             out.varint(
                 old.map_or(0, |_| HAS_OLD)
                     | new.map_or(0, |_| HAS_NEW)

@@ -133,7 +133,9 @@ impl AdminService {
                 assignments.iter().map(|assignment| span(assignment.from_unix_ms, assignment.until_unix_ms));
             // A gap outside the requested period may hide the end of an assignment.
             gaps.retain(|gap| held.clone().any(|held| spans::overlap(held, *gap)));
-            gaps.into_iter().for_each(|gap| spans::add(&mut missing, gap));
+            for gap in gaps {
+                spans::add(&mut missing, gap);
+            }
             let near =
                 held.map(|held| span(held.from_unix_ms.saturating_sub(REPORT_DELAY_MS), held.until_unix_ms));
             let outages = history.outages(&near.chain(period).collect::<Vec<_>>());

@@ -25,15 +25,19 @@ impl Replica {
         let v1::HookSettings { name, events, links, pools, queue_limit_bytes, .. } = hook.settings.clone();
         let Hook { pending, delivered, dropped, queue_bytes, .. } = *hook;
         let oldest = self.machine.hooks().events_from(id, 0).next();
-        let problem = if self.has_own_hook(&name) {
-            self.hook_problems.get(&name).filter(|_| pending > 0).cloned()
-        } else {
+        let problem = if !self.manager.is_leading() {
+            None
+        } else if !self.has_own_hook(&name) {
             Some("the hook is not in the leader's file".to_owned())
+        } else if pending > 0 {
+            self.hook_problems.get(&name).cloned()
+        } else {
+            None
         };
         v1::HookInfo {
             lag_secs: oldest
                 .map_or(0, |event| self.time().as_millis().saturating_sub(event.row.at_ms) / 1000),
-            problem: problem.filter(|_| self.manager.is_leading()).unwrap_or_default(),
+            problem: problem.unwrap_or_default(),
             name,
             events,
             links,

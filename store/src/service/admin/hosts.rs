@@ -93,7 +93,7 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
     let replaces = request.replace || request.expected.is_some();
-    let old = |name: &str| machine.host_named(name).filter(|_| replaces).map(Arc::as_ref);
+    let old = |name: &str| if replaces { machine.host_named(name).map(Arc::as_ref) } else { None };
     // Validating a host costs more than ruling it out.
     let (positions, hosts): (Vec<_>, Vec<_>) = (0..)
         .zip(&request.hosts)

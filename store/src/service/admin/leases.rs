@@ -101,6 +101,6 @@ impl Listing {
                 self.ready.push_back(view::lease(&replica, &lease));
             }
         }
-        self.after = next.filter(|_| self.filter.remaining > 0);
+        self.after = if self.filter.remaining > 0 { next } else { None };
     }
 }

@@ -125,7 +125,7 @@ impl<'r> Matches<'r> {
                 let (records, next) = lock(self.replica).candidates(after, terms);
                 let has_room =
                     records.into_iter().all(|record| test(&record).is_none_or(|hit| self.add(hit, record)));
-                position = next.filter(|_| has_room);
+                position = if has_room { next } else { None };
                 tokio::task::yield_now().await;
             }
         }

@@ -112,9 +112,9 @@ impl AdminService {
             Ok(Err(ReadError::Stopped(reason))) => Err(errors::stopped(&reason)),
             Ok(Err(ReadError::NotLeader { .. } | ReadError::NoQuorum(_))) | Err(_) => {
                 let metrics = self.node.metrics_now();
-                Err(match metrics.leader.as_ref().filter(|_| metrics.role != NodeRole::Leader) {
-                    Some(leader) => not_leader(leader),
-                    None => no_quorum(&metrics),
+                Err(match &metrics.leader {
+                    Some(leader) if metrics.role != NodeRole::Leader => not_leader(leader),
+                    _ => no_quorum(&metrics),
                 })
             }
         }

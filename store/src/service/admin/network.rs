@@ -67,8 +67,12 @@ fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
     let lines = moves.iter().take(MOVES_MAX).map(|[before, after]| {
         format!("host {}: will be renumbered from {} to {}", after.name, list(before), list(after))
     });
+    let mut lines: Vec<String> = lines.collect();
     let more = moves.len().saturating_sub(MOVES_MAX);
-    lines.chain((more > 0).then(|| format!("and {more} more hosts will be renumbered"))).collect()
+    if more > 0 {
+        lines.push(format!("and {more} more hosts will be renumbered"));
+    }
+    lines
 }
 
 fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]) -> Vec<String> {
@@ -80,7 +84,9 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
         lease_loss::displaced(machine, before, after).chain(lookups::displaced_answers(machine, new));
     let mut lines: Vec<String> =
         all.by_ref().take(MOVES_MAX).map(|(host, loss)| format!("host {}: {loss}", host.name)).collect();
-    lines.extend(all.next().map(|_| "and more clients would lose their leases".to_owned()));
+    if all.next().is_some() {
+        lines.push("and more clients would lose their leases".to_owned());
+    }
     lines
 }
 
@@ -258,7 +264,7 @@ impl AdminService {
         if !reasons.is_empty() {
             return Err(refusal(NetworkRefusal::Invalid(reasons)));
         }
-        let stored = machine.source(last_applied(machine)).filter(|_| unchanged);
+        let stored = if unchanged { machine.source(last_applied(machine)) } else { None };
         let moves = machine.renumbered_hosts(&network);
         let displaced = describe_displaced(machine, &checked, &moves);
         let changes = if unchanged { Vec::new() } else { machine.consequences(&network) };

@@ -17,8 +17,12 @@ pub(super) fn subject(request: &v1::OverrideWaitRequest) -> String {
             options.push(format!("{option} {}", summarize(pools, String::clone)));
         }
     }
-    options.extend(request.same_network.then(|| "--same-network".to_owned()));
-    options.extend(request.trust_renewals.then(|| "--trust-renewals".to_owned()));
+    if request.same_network {
+        options.push("--same-network".to_owned());
+    }
+    if request.trust_renewals {
+        options.push("--trust-renewals".to_owned());
+    }
     options.join(" ")
 }
 

@@ -90,7 +90,9 @@ fn share(share: PoolShare) -> v1::PoolShare {
 pub(super) fn lease_totals(machine: &Machine) -> Vec<v1::StateCount> {
     let mut all = LeaseState::ALL.map(|state| (state, 0));
     for view in machine.pool_views() {
-        all.iter_mut().zip(view.leases).for_each(|((_, all), (_, count))| *all += count);
+        for ((_, total), (_, count)) in all.iter_mut().zip(view.leases) {
+            *total += count;
+        }
     }
     all.iter().map(state_count).collect()
 }

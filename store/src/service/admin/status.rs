@@ -79,8 +79,11 @@ impl AdminService {
     pub(super) fn store_nodes(&self, stale: bool) -> Result<v1::ListStoreNodesAnswer, Status> {
         let metrics = self.node.metrics_now();
         // Only the leader knows each node's progress. Without a leader, any node's view is better than none.
-        let other = metrics.leader.as_ref().filter(|_| metrics.leader_id != Some(metrics.raft_id));
-        if let Some(leader) = other.filter(|_| !stale) {
+        let is_leader = metrics.leader_id == Some(metrics.raft_id);
+        if !is_leader
+            && !stale
+            && let Some(leader) = &metrics.leader
+        {
             return Err(not_leader(leader));
         }
         // A node that is joining knows no leader yet, and little about the other nodes.

@@ -34,7 +34,7 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let is_hosts = fixed && reservation.is_some_and(|r| lease.created >= r.since);
     let reserved_for = reservation.map(|r| host_name(machine, r)).unwrap_or_default();
     let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
-    let quarantine = is_quarantined.then(|| machine.quarantine_until(lease.prefix)).flatten();
+    let quarantine = if is_quarantined { machine.quarantine_until(lease.prefix) } else { None };
     let (cluster_time_ms, unix_ms) = now(replica);
     let times = [
         lease.state_since,
@@ -102,8 +102,8 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
             let live = s.current && liveness.get(&s.frontend).copied().unwrap_or(false);
             let (ranges_granted, ranges_closed) = replica.machine.range_counts(s.epoch);
             let heartbeat = replica.manager.heartbeat_of(s.epoch);
-            let process =
-                replica.frontend_processes.get(&s.frontend).filter(|_| s.current && heartbeat.is_some());
+            let is_reporting = s.current && heartbeat.is_some();
+            let process = if is_reporting { replica.frontend_processes.get(&s.frontend) } else { None };
             v1::FrontendInfo {
                 name: s.frontend.to_string(),
                 epoch: s.epoch.0,

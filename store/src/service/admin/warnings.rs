@@ -31,28 +31,10 @@ pub(super) fn all(
     warnings.extend(coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics)));
     warnings.extend(coded(WarningCode::ElectionBlocked, metrics.blocked.as_ref().map(ToString::to_string)));
     if replica.manager.is_leading() {
-        let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
-        let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);
         // After data loss, frontends are refused on purpose, and must not be restarted.
-        let unserved = unserved.filter(|_| replica.machine.data_loss().is_empty());
-        let statuses = replica.partner_statuses();
-        let may_serve = |name: &str| {
-            FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
-        };
-        let unserved = unserved.map(|r| {
-            if may_serve(&r.primary) || may_serve(&r.secondary) {
-                return format!(
-                    "no frontend of relationship {} is sending heartbeats: {}. Run `leasehold \
-                     frontend-status` on their machines before you restart them",
-                    r.name, r.reason
-                );
-            }
-            // A drained frontend still renews.
-            let clients =
-                if is_draining(&r.primary) || is_draining(&r.secondary) { "new clients" } else { "clients" };
-            format!("no frontend serves the {clients} of relationship {}: {}", r.name, r.reason)
-        });
-        warnings.extend(coded(WarningCode::RelationshipDown, unserved));
+        if replica.machine.data_loss().is_empty() {
+            warnings.extend(coded(WarningCode::RelationshipDown, unserved_relationships(replica)));
+        }
         warnings.extend(coded(WarningCode::LinkDown, unserved_links(replica)));
         warnings.extend(full_pools(replica));
         warnings.extend(coded(WarningCode::DnsUpdatesFailing, dns_failures(replica)));
@@ -69,10 +51,9 @@ pub(super) fn all(
                 warnings.extend(coded(WarningCode::UnknownLink, unselectable.into_iter().take(1)));
             }
         }
-        warnings.extend(coded(
-            WarningCode::UpgradeIncomplete,
-            (!older.is_empty()).then(|| errors::older_members(older)),
-        ));
+        if !older.is_empty() {
+            warnings.push(Warning::new(WarningCode::UpgradeIncomplete, errors::older_members(older)));
+        }
     }
     warnings.extend(processes::warnings(replica, nodes));
     if replica.time() < replica.machine.grants_held_until() {
@@ -119,14 +100,46 @@ fn abridged(names: &[&str]) -> String {
     }
 }
 
-fn dns_failures(replica: &Replica) -> impl Iterator<Item = String> {
-    let waiting = replica
-        .stalled_zones()
-        .map(|(zone, problem)| format!("DNS updates for zone {zone} are stalled: {problem}"));
+/// Describes each relationship that has no live frontend.
+fn unserved_relationships(replica: &Replica) -> Vec<String> {
+    let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
+    let statuses = replica.partner_statuses();
+    let may_serve = |name: &str| {
+        FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
+    };
+    let mut texts = Vec::new();
+    for r in relationships(replica) {
+        if r.primary_live || r.secondary_live {
+            continue;
+        }
+        if may_serve(&r.primary) || may_serve(&r.secondary) {
+            texts.push(format!(
+                "no frontend of relationship {} is sending heartbeats: {}. Run `leasehold \
+                 frontend-status` on their machines before you restart them",
+                r.name, r.reason
+            ));
+        } else {
+            // A drained frontend still renews.
+            let clients =
+                if is_draining(&r.primary) || is_draining(&r.secondary) { "new clients" } else { "clients" };
+            texts.push(format!("no frontend serves the {clients} of relationship {}: {}", r.name, r.reason));
+        }
+    }
+    texts
+}
+
+fn dns_failures(replica: &Replica) -> Vec<String> {
+    let mut texts = Vec::new();
+    for (zone, problem) in replica.stalled_zones() {
+        texts.push(format!("DNS updates for zone {zone} are stalled: {problem}"));
+    }
     let refused = replica.machine.name_counts().refused;
-    waiting.chain((refused > 0).then(|| {
-        format!("DNS servers refused updates for {refused} names: see `leasehold names --unfinished`")
-    }))
+    if refused > 0 {
+        texts.push(format!(
+            "DNS servers refused updates for {refused} names: see `leasehold names --unfinished`"
+        ));
+    }
+    texts
 }
 
 /// Warns about unreachable voters, since another failure may cost quorum.
@@ -300,11 +313,11 @@ pub(super) fn for_drain(replica: &Replica, frontend: &FrontendId) -> Vec<String>
 /// Warns if an undrained frontend is not in the configuration.
 pub(super) fn for_undrain(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     let is_unlisted = replica.machine.network().is_some() && !replica.machine.is_configured(frontend);
-    let message = || {
-        format!(
-            "{frontend} is not in the network configuration and serves no clients: add it to a \
-             [[relationship]] or to [auto]"
-        )
-    };
-    is_unlisted.then(message).into_iter().collect()
+    if !is_unlisted {
+        return Vec::new();
+    }
+    vec![format!(
+        "{frontend} is not in the network configuration and serves no clients: add it to a \
+         [[relationship]] or to [auto]"
+    )]
 }

@@ -160,7 +160,14 @@ impl CredentialsService {
 
 /// Continues the names that `leasehold init` uses.
 fn unused_name(role: Role, taken: &BTreeSet<String>) -> String {
-    let letters = ('a'..='z').filter(|_| role == Role::Frontend).map(|letter| format!("fe-{letter}"));
-    let numbers = (1..=taken.len() + 1).map(|number| format!("{role}-{number}"));
-    letters.chain(numbers).find(|name| !taken.contains(name)).unwrap_or_default()
+    if role == Role::Frontend {
+        for letter in 'a'..='z' {
+            let name = format!("fe-{letter}");
+            if !taken.contains(&name) {
+                return name;
+            }
+        }
+    }
+    let mut numbered = (1..=taken.len() + 1).map(|number| format!("{role}-{number}"));
+    numbered.find(|name| !taken.contains(name)).unwrap_or_default()
 }

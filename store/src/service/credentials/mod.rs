@@ -117,7 +117,8 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::RevokeCertificatesAnswer> {
         let args = request.get_ref();
         let call = self.audited(&request, &format!("{} {}", args.role, args.name))?;
-        call.end(self.revoke(args, call.caller.identity().filter(|_| call.record.token.is_empty())).await)
+        let caller = if call.record.token.is_empty() { call.caller.identity() } else { None };
+        call.end(self.revoke(args, caller).await)
     }
 
     async fn renew(&self, request: Request<v1::RenewRequest>) -> RpcResult<v1::RenewAnswer> {

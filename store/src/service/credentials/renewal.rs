@@ -30,7 +30,9 @@ impl CredentialsService {
                 tokio::task::spawn_blocking(move || members::save(&cert, &current)).await.ok();
             }
             let error = self.renew_own().await.err().map(|status| status.message().to_owned());
-            if let Some(error) = error.as_deref().filter(|_| error != last_error) {
+            if error != last_error
+                && let Some(error) = error.as_deref()
+            {
                 // Log reference: A store node cannot renew its own certificate, and keeps trying. Fix the problem
                 // given in `error` before the certificate expires.
                 tracing::warn!(event = "self_renewal_failed", error, "cannot renew this node's certificate");

@@ -70,12 +70,15 @@ impl CredentialsService {
             return is_known
                 .then(|| format!("Joining revokes any earlier certificates of {} {name}.", token.role));
         }
+        if token.role != Role::Frontend {
+            return None;
+        }
         let machine = &lock(&self.admin.replica).machine;
         let mut absent = machine.configured_frontends();
         for session in machine.sessions() {
             absent.remove(session.frontend.as_str());
         }
-        let name = absent.first().filter(|_| token.role == Role::Frontend)?;
+        let name = absent.first()?;
         Some(format!(
             "This token adds a new frontend. To set up the configured frontend {name}, add --name {name}."
         ))

@@ -48,7 +48,9 @@ impl Index {
         });
         if let Some(entries) = missed {
             drop(replica);
-            entries.iter().flat_map(|entry| entry.changes()).for_each(|change| self.apply(&change));
+            for change in entries.iter().flat_map(|entry| entry.changes()) {
+                self.apply(&change);
+            }
         } else {
             let all = replica.machine.all_held();
             drop(replica);

@@ -127,10 +127,10 @@ impl LeasesService {
             next.push(v1::HeldLease { info, ..to_wire(&lease, false, network.as_deref(), at.time) });
             previous = Some(lease);
         }
-        send(chunks, Ok(chunk(at, next, true)))
-            .await
-            .then_some(())
-            .ok_or_else(|| Status::deadline_exceeded("the client did not read the response"))
+        if !send(chunks, Ok(chunk(at, next, true))).await {
+            return Err(Status::deadline_exceeded("the client did not read the response"));
+        }
+        Ok(())
     }
 
     async fn run_watch(
@@ -199,9 +199,14 @@ impl LeasesService {
                         ..to_wire(lease, *ended, network.as_deref(), now)
                     })
                     .collect();
-                next.extend((!leases.is_empty()).then(|| chunk(entry.at, leases, entry.at == latest)));
+                if !leases.is_empty() {
+                    next.push(chunk(entry.at, leases, entry.at == latest));
+                }
             }
-            let reached = entries.last().filter(|_| !is_drained).map_or(latest, |entry| entry.at);
+            let reached = match entries.last() {
+                Some(entry) if !is_drained => entry.at,
+                _ => latest,
+            };
             // A node that is behind the caller sends nothing, so the caller moves to another node.
             let is_due = sent_secs != Some(reached.unix_ms / 1000) || sent_at.elapsed() >= CHUNK_INTERVAL;
             if is_due && reached.index >= index {

@@ -74,7 +74,7 @@ impl Selection {
             let links = machine.network().into_iter().flat_map(|network| &network.links);
             links.flat_map(|link| link.selectors.iter().map(|rule| (link.id, rule)))
         };
-        let relayed_under = link_address.filter(|_| rules().next().is_some());
+        let relayed_under = if rules().next().is_some() { link_address } else { None };
         let links = link_address.map(|address| match link_at(address) {
             Err(_) if relayed_under.is_some() => Ok(rules()
                 .filter(|(_, rule)| rule.relay == Some(address.bits()))

@@ -145,7 +145,9 @@ impl MembersService {
         };
         let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
         // After a handover, the new leader has just made contact, although this node's last RPCs to it were aborted.
-        nodes.iter_mut().for_each(|node| node.reachable |= node.role == "leader");
+        for node in &mut nodes {
+            node.reachable |= node.role == "leader";
+        }
         let warnings = messages::warnings(&nodes);
         Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
     }
