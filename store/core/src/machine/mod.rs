@@ -8,11 +8,13 @@
 //! - `replica`: [`Machine`], which owns the tables and calls the rules in order. Start at `replica/apply`.
 //! - `rules`: the decisions, as functions of the tables that they need.
 //! - `tables`: the records, with their indexes and row encodings.
+//! - `error`: invalid rows and violated invariants.
 //! - `command`, `outcome`, `format`: the input and output of an apply, and the versions of the log format.
 //!
 //! ARCHITECTURE.md#where-the-rules-are-enforced maps rules R1 to R12 to functions.
 
 mod command;
+mod error;
 mod format;
 mod outcome;
 mod replica;
@@ -25,6 +27,7 @@ pub use command::{
     Bootstrap, Command, CommandBatch, CommandError, JournalOffer, OldRows, QuarantineAction,
     QuarantineRequest, RestoreOptions, Vouch,
 };
+pub use error::{IndexError, InvariantError};
 pub use format::{
     FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_HOOKS, FORMAT_LINES, FORMAT_LOOKUPS, FORMAT_POOL_WAITS,
     FORMAT_RANDOM_RANGES, FORMAT_RECOVERY, FORMAT_REQUEST_EVENTS, FORMAT_SAMPLES, FORMAT_SECOND,

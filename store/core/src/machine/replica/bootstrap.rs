@@ -11,6 +11,7 @@
 
 use super::Machine;
 use crate::machine::command::{Bootstrap, RestoreOptions};
+use crate::machine::error::InvalidRow;
 use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_RECOVERY};
 use crate::machine::outcome::Outcome;
 use crate::machine::rules::network::versions;
@@ -75,7 +76,7 @@ impl Machine {
         }
     }
 
-    fn restore_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
+    fn restore_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), InvalidRow> {
         let kind = RowKey::decode(key)?;
         let applied = self.cluster.applied;
         match kind {

@@ -1,6 +1,7 @@
 //! Invariants that must hold after every apply. Checked by tests and the simulation, not in production.
 
 use super::Machine;
+use crate::machine::error::InvariantError;
 use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
 use crate::machine::rules::hosts::lookup;
 use crate::machine::rules::ranges::random::first_random_index;
@@ -13,7 +14,7 @@ use leasehold_proto::types::Prefix;
 ///
 /// # Errors
 /// Describes the first violation.
-pub fn check(machine: &Machine) -> Result<(), String> {
+pub fn check(machine: &Machine) -> Result<(), InvariantError> {
     if machine.is_restoring() {
         return Ok(());
     }
@@ -32,11 +33,11 @@ pub fn check(machine: &Machine) -> Result<(), String> {
 ///
 /// # Errors
 /// Identifies the overlapping records.
-pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
+pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), InvariantError> {
     let mut last: Option<Prefix> = None;
     for prefix in machine.leases.range(..).map(|lease| lease.prefix) {
         if let Some(before) = last.filter(|b| b.overlaps(prefix)) {
-            return Err(format!("{before} and {prefix} overlap"));
+            return Err(InvariantError::LeasesOverlap(before, prefix));
         }
         last = Some(prefix);
     }
@@ -47,11 +48,11 @@ pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
 ///
 /// # Errors
 /// Identifies the offending spans.
-pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), String> {
+pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), InvariantError> {
     let spans = machine.ranges.granted_before.spans();
     match spans.clone().zip(spans.skip(1)).find(|((_, last), (next, _))| last.saturating_add(1) >= *next) {
         Some(((first, _), (next, _))) => {
-            Err(format!("the spans at {} and {} touch", Prefix::address(first), Prefix::address(next)))
+            Err(InvariantError::SpansTouch(Prefix::address(first), Prefix::address(next)))
         }
         None => Ok(()),
     }
@@ -62,16 +63,16 @@ pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), String> {
 ///
 /// # Errors
 /// Identifies the address.
-pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), String> {
+pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), InvariantError> {
     for (address, registration) in machine.registrations.iter() {
         let at = Prefix::address(*address);
         let conflicts =
             |l: &Lease| l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid);
         if machine.lease_covering(*address).is_some_and(|l| conflicts(&l)) {
-            return Err(format!("{at} is registered and leased"));
+            return Err(InvariantError::RegisteredAndLeased(at));
         }
         if registration.address != *address || registration.has_ended() {
-            return Err(format!("the registration of {at} has the wrong address or has ended"));
+            return Err(InvariantError::Registration(at));
         }
     }
     Ok(())
@@ -82,16 +83,16 @@ pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), Stri
 ///
 /// # Errors
 /// Identifies the range.
-pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
+pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
     for (range, state) in machine.ranges.iter() {
         let Some(owner) = state.owner() else { continue };
         let Some(session) = machine.sessions.get(&owner) else {
-            return Err(format!("range {range} is owned by session {owner}, which is unknown"));
+            return Err(InvariantError::UnknownOwner { range: *range, owner });
         };
         let may_take_steps =
             machine.cluster.format >= FORMAT_GRADUAL_RELEASE && machine.ranges.len() > STEP_MAX;
         if session.is_terminated() && !may_take_steps && state.used == RangeUse::Granted(owner) {
-            return Err(format!("range {range} is open although its owner {owner} has terminated"));
+            return Err(InvariantError::TerminatedOwner { range: *range, owner });
         }
     }
     Ok(())
@@ -101,14 +102,14 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
 ///
 /// # Errors
 /// Identifies the pool.
-pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), String> {
+pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), InvariantError> {
     for (id, pool) in machine.pools.iter().filter(|(_, p)| p.retired.is_none()) {
         let ascending =
             if machine.predecessors().is_empty() { first_random_index(pool).min(1 << 25) } else { 0 };
         let near = pool.next_fresh_index.max(ascending);
         let records = machine.ranges.keys().filter(|r| r.pool == *id && r.index < near);
         if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
-            return Err(format!("pool {id} is missing a range record below {}", pool.next_fresh_index));
+            return Err(InvariantError::MissingRange { pool: *id, below: pool.next_fresh_index });
         }
     }
     Ok(())
@@ -118,15 +119,15 @@ pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), String> {
 ///
 /// # Errors
 /// Identifies the overlapping ranges.
-pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), String> {
+pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), InvariantError> {
     let mut spans = Vec::new();
     for range in machine.ranges.owned() {
         let Some(pool) = machine.pools.get(&range.pool) else {
-            return Err(format!("range {range} has no pool"));
+            return Err(InvariantError::RangeWithoutPool(range));
         };
         let geometry = &pool.pool.geometry;
         let Some((first, last)) = geometry.slots_of(range.index) else {
-            return Err(format!("range {range} lies past its pool's end"));
+            return Err(InvariantError::RangePastEnd(range));
         };
         // If the pool was truncated within this range, the owner may use only the part before the new end.
         let last = last.min(pool.offered_last_slot);
@@ -136,14 +137,13 @@ pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), String> {
     }
     spans.sort_unstable();
     match spans.windows(2).find(|pair| pair[0].1 >= pair[1].0) {
-        Some(pair) => Err(format!("ranges {} and {} overlap", pair[0].2, pair[1].2)),
+        Some(pair) => Err(InvariantError::RangesOverlap(pair[0].2, pair[1].2)),
         None => Ok(()),
     }
 }
 
 impl Machine {
-    /// Returns a description of the first violation.
-    fn check_hosts(&self) -> Result<(), String> {
+    fn check_hosts(&self) -> Result<(), InvariantError> {
         self.hosts.check()?;
         self.reservations.check()?;
         for host in self.hosts.values().chain(self.cluster.network.iter().flat_map(|network| &network.hosts))
@@ -151,18 +151,19 @@ impl Machine {
             if lookup::host_named(&self.cluster, &self.hosts, &host.name) != Some(host)
                 || lookup::host_with(&self.cluster, &self.hosts, &host.key) != Some(host)
             {
-                return Err(format!("host `{}` is not found by its name and its key", host.name));
+                return Err(InvariantError::HostNotFound(host.name.to_string()));
             }
             let host_of = |prefix| self.reservations.shared(prefix)?.host.as_ref();
             if let Some(prefix) = host.fixed.iter().find(|prefix| host_of(**prefix) != Some(&host.key)) {
-                return Err(format!("{prefix} is not reserved for host `{}`", host.name));
+                return Err(InvariantError::NotReserved { prefix: *prefix, host: host.name.to_string() });
             }
         }
-        self.reservations.iter().try_for_each(|record| {
-            let prefix = &record.shared.prefix;
-            self.reservation_fault(record)
-                .map_or(Ok(()), |fault| Err(format!("the reservation of {prefix} {fault}")))
-        })
+        for record in self.reservations.iter() {
+            if let Some(fault) = self.reservation_fault(record) {
+                return Err(InvariantError::Reservation { prefix: record.shared.prefix, fault });
+            }
+        }
+        Ok(())
     }
 
     fn reservation_fault(&self, record: &ReservationRecord) -> Option<&'static str> {

@@ -4,6 +4,7 @@
 //! indexes.
 
 use super::Machine;
+use crate::machine::error::InvalidRow;
 use crate::machine::format::check_format;
 use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
@@ -201,7 +202,7 @@ impl Machine {
     /// If the row is invalid or was written by a newer release.
     pub fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
         let result = RowKey::decode(key).and_then(|kind| self.load_row(kind, value));
-        result.map_err(|detail| RowError { key: key.to_vec(), detail })
+        result.map_err(|error| RowError { key: key.to_vec(), detail: error.to_string() })
     }
 
     pub fn finish_loading(&mut self) {
@@ -234,12 +235,12 @@ impl Machine {
         self.rebuild_timers();
     }
 
-    pub(super) fn load_row(&mut self, kind: RowKey, value: &[u8]) -> Result<(), String> {
+    pub(super) fn load_row(&mut self, kind: RowKey, value: &[u8]) -> Result<(), InvalidRow> {
         match kind {
             RowKey::Cluster => self.load_cluster(&decode(value)?)?,
             RowKey::Network => {
                 let network = Network::from_wire(&decode(value)?)
-                    .map_err(|e| e.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
+                    .map_err(|e| InvalidRow::Network(e.iter().map(ToString::to_string).collect()))?;
                 self.cluster.network = Some(Arc::new(network));
             }
             RowKey::Relationship(id) => {
@@ -248,20 +249,18 @@ impl Machine {
             RowKey::Pool(id) => self.pools.load(id, PoolState::from_row(&decode(value)?)?),
             RowKey::Session(epoch) => self.sessions.load(epoch, Session::from_row(&decode(value)?)?),
             RowKey::Range(range) => self.ranges.load(range, RangeState::from_row(&decode(value)?)),
-            RowKey::Lease(_) => self.leases.load(&Lease::decode(value).map_err(text)?),
+            RowKey::Lease(_) => self.leases.load(&Lease::decode(value)?),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
                 for frontend in &row.frontends {
-                    self.cluster.draining.insert(FrontendId::new(frontend).map_err(|e| e.to_string())?);
+                    self.cluster.draining.insert(FrontendId::new(frontend).map_err(ConvertError::from)?);
                 }
             }
             RowKey::Conflict(number) => {
-                self.leases.conflicts.load(number, Conflict::from_row(&decode(value)?).map_err(text)?);
+                self.leases.conflicts.load(number, Conflict::from_row(&decode(value)?)?);
             }
-            RowKey::Holds => self.cluster.holds = Holds::from_row(&decode(value)?).map_err(text)?,
-            RowKey::DataLoss => {
-                self.cluster.data_loss = DataLossTable::from_row(&decode(value)?).map_err(text)?
-            }
+            RowKey::Holds => self.cluster.holds = Holds::from_row(&decode(value)?)?,
+            RowKey::DataLoss => self.cluster.data_loss = DataLossTable::from_row(&decode(value)?)?,
             RowKey::Credentials => self.credentials.0 = decode(value)?,
             RowKey::Hook(id) => self.hooks.load(id, decode(value)?),
             RowKey::HookEvent((id, number)) => self.hooks.load_event(id, number, value)?,
@@ -275,23 +274,23 @@ impl Machine {
             }
             RowKey::Registration(address) => {
                 let row: v1::RegistrationRow = decode(value)?;
-                check(row.format_version)?;
-                let raw = row.registration.as_ref().ok_or("`registration` is missing")?;
-                self.registrations.load(address, Arc::new(Registration::try_from(raw).map_err(text)?));
+                check_format(row.format_version)?;
+                let raw = row.registration.as_ref().ok_or(ConvertError::Missing("registration"))?;
+                self.registrations.load(address, Arc::new(Registration::try_from(raw)?));
             }
             RowKey::GrantedBefore(first) => {
                 let row: v1::HistoryRow = decode(value)?;
-                check(row.format_version)?;
-                let last = address(&row.last, "last").map_err(text)?;
+                check_format(row.format_version)?;
+                let last = address(&row.last, "last")?;
                 if last < first {
-                    return Err("`last` is before `first`".to_owned());
+                    return Err(InvalidRow::ReversedSpan);
                 }
                 self.ranges.granted_before.load(first, last);
             }
             RowKey::Handover => {
                 let row: v1::HandoverRow = decode(value)?;
-                check(row.format_version)?;
-                self.cluster.old_frontends = OldFrontends::from_row(&row).map_err(text)?;
+                check_format(row.format_version)?;
+                self.cluster.old_frontends = OldFrontends::from_row(&row)?;
             }
             RowKey::Version(number) => self.cluster.versions.load(number, decode(value)?),
             RowKey::Name(address) => self.dns.load(address, decode(value)?),
@@ -302,25 +301,25 @@ impl Machine {
                 let row: v1::QuarantineRow = decode(value)?;
                 self.leases.quarantines.load(prefix, ClusterTime::from_millis(row.until_ms));
             }
-            RowKey::Host(number) => self.hosts.load(number, Host::decode(value).map_err(text)?),
-            RowKey::Reservation(_) => self.reservations.load(decode(value)?).map_err(text)?,
+            RowKey::Host(number) => self.hosts.load(number, Host::decode(value)?),
+            RowKey::Reservation(_) => self.reservations.load(decode(value)?)?,
         }
         Ok(())
     }
 
-    fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), String> {
-        check(row.format_version)?;
+    fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), InvalidRow> {
+        check_format(row.format_version)?;
         self.cluster.format = row.format_version;
         if !row.cluster.is_empty() {
             self.cluster.identity = Some(Identity {
                 id: ClusterId(row.cluster_id),
                 name: row.cluster.clone(),
-                incarnation: u16::try_from(row.incarnation).map_err(|_| "`incarnation` is out of bounds")?,
+                incarnation: u16::try_from(row.incarnation).map_err(|_| InvalidRow::Incarnation)?,
                 server_duid_seed: row
                     .server_duid_seed
                     .as_slice()
                     .try_into()
-                    .map_err(|_| "`server_duid_seed` is not 16 bytes")?,
+                    .map_err(|_| InvalidRow::ServerDuidSeed)?,
             });
         }
         self.cluster.time = ClusterTime::from_millis(row.time_ms);
@@ -334,23 +333,14 @@ impl Machine {
         self.cluster.successor_since_unix_ms = row.successor_since_unix_ms;
         self.cluster.margins = Margins::from_row(row);
         if let Some(state) = &row.reservations {
-            self.reservations.load_state(state).map_err(text)?;
+            self.reservations.load_state(state)?;
         }
-        let secret =
-            row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose().map_err(text)?;
+        let secret = row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose()?;
         self.cluster.reconfigure = Reconfigure { secret, requests: row.reconfigure_orders };
         Ok(())
     }
 }
 
-fn check(format: u32) -> Result<(), String> {
-    check_format(format).map_err(|error| error.to_string())
-}
-
-fn text(error: ConvertError) -> String {
-    error.to_string()
-}
-
-fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
-    M::decode(value).map_err(|e| e.to_string())
+fn decode<M: Message + Default>(value: &[u8]) -> Result<M, prost::DecodeError> {
+    M::decode(value)
 }

@@ -7,6 +7,7 @@
 //!
 //! Until then, only the ranges that an autonomous session owned are granted (R11).
 
+use crate::machine::error::InvalidRow;
 use crate::machine::format::{FORMAT_HANDOVER, FORMAT_RECOVERY};
 use crate::machine::outcome::Outcome;
 use crate::machine::tables::{
@@ -53,9 +54,9 @@ pub(crate) fn record_old_cluster(cluster: &mut Cluster) {
 }
 
 /// Processes the exported state of an earlier handover.
-pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Result<(), String> {
+pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Result<(), InvalidRow> {
     if cluster.format >= FORMAT_RECOVERY {
-        let row = v1::HandoverRow::decode(row).map_err(|error| error.to_string())?;
+        let row = v1::HandoverRow::decode(row)?;
         let earlier = row.succession.unwrap_or_default().predecessors;
         cluster.old_frontends.succession.predecessors.extend(earlier.into_iter().map(ClusterId));
         cluster.touch(RowKey::Handover);
@@ -64,9 +65,9 @@ pub(crate) fn record_old_predecessors(cluster: &mut Cluster, row: &[u8]) -> Resu
 }
 
 /// Processes an exported session. If it was still running, its frontend's handover is awaited.
-pub(crate) fn record_old_session(cluster: &mut Cluster, epoch: Epoch, row: &[u8]) -> Result<(), String> {
+pub(crate) fn record_old_session(cluster: &mut Cluster, epoch: Epoch, row: &[u8]) -> Result<(), InvalidRow> {
     if cluster.format >= FORMAT_HANDOVER {
-        let session = Session::from_row(&Message::decode(row).map_err(|error| error.to_string())?)?;
+        let session = Session::from_row(&v1::SessionRow::decode(row)?)?;
         if !session.is_terminated() && !session.closed {
             cluster.old_frontends.by_name.insert(session.frontend, OldFrontend::awaiting(epoch));
             cluster.touch(RowKey::Handover);

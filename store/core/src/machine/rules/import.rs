@@ -22,8 +22,28 @@ use std::time::Duration;
 /// Repeated imports of one lease yield expiry times that differ by the request latency.
 const EXPIRY_TOLERANCE: Duration = Duration::from_secs(5);
 
-const ALREADY_ASSIGNED: &str =
-    "already assigned to another client, or ended in this cluster: if the file is newer, use --replace";
+/// Why a lease cannot be imported.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ImportRefusal {
+    #[error(transparent)]
+    Invalid(#[from] ConvertError),
+    #[error("there is no network configuration yet: apply one first")]
+    NoNetwork,
+    #[error("not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`")]
+    OutsidePools,
+    #[error(
+        "already assigned to another client, or ended in this cluster: if the file is newer, use --replace"
+    )]
+    AlreadyAssigned,
+    #[error("reserved for another client: remove the reservation until this lease expires")]
+    Reserved,
+    #[error(
+        "a frontend may already have assigned it to its reserved host: stop the frontends, or use --replace"
+    )]
+    PossiblyAssigned,
+    #[error("overlaps a lease of a removed pool: wait until that lease is freed")]
+    OverlapsRemovedPool,
+}
 
 /// The action to take for an imported lease.
 pub(crate) enum Import {
@@ -34,7 +54,7 @@ pub(crate) enum Import {
     Nothing(ImportChange),
 }
 
-pub(crate) fn import_result(action: &Result<Import, String>) -> v1::ImportResult {
+pub(crate) fn import_result(action: &Result<Import, ImportRefusal>) -> v1::ImportResult {
     let (change, refusal) = match action {
         Ok(Import::Record(Lease { state: LeaseState::Expired, .. })) => {
             (ImportChange::Withdrawn, String::new())
@@ -44,7 +64,7 @@ pub(crate) fn import_result(action: &Result<Import, String>) -> v1::ImportResult
         Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
         Ok(Import::EndOfFixed(_)) => (ImportChange::Withdrawn, String::new()),
         Ok(Import::Nothing(change)) => (*change, String::new()),
-        Err(reason) => (ImportChange::Refused, reason.clone()),
+        Err(reason) => (ImportChange::Refused, reason.to_string()),
     };
     v1::ImportResult { change: change.into(), refusal }
 }
@@ -85,14 +105,13 @@ pub(crate) struct ImportChecker<'a> {
 }
 
 impl ImportChecker<'_> {
-    pub(crate) fn check(&self, raw: &v1::ImportedLease, replace: bool) -> Result<Import, String> {
+    pub(crate) fn check(&self, raw: &v1::ImportedLease, replace: bool) -> Result<Import, ImportRefusal> {
         if raw.left_secs == 0 {
             return Ok(self.check_ended_import(raw));
         }
-        let candidate = Candidate::from_wire(raw, replace).map_err(|error| error.to_string())?;
+        let candidate = Candidate::from_wire(raw, replace)?;
         let prefix = candidate.prefix;
-        let network =
-            self.cluster.active_network().ok_or("there is no network configuration yet: apply one first")?;
+        let network = self.cluster.active_network().ok_or(ImportRefusal::NoNetwork)?;
         let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == candidate.kind && state.offers(prefix));
         if let Some(reserved) = self.reservations.at(prefix).next()
@@ -100,15 +119,13 @@ impl ImportChecker<'_> {
         {
             return Ok(import);
         }
-        let home = home.ok_or(
-            "not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`",
-        )?;
+        let home = home.ok_or(ImportRefusal::OutsidePools)?;
         let mut lease = self.imported_lease(raw, prefix, candidate.binding(home.pool.link), Some(&home.pool));
         if let Some(own) = self.fixed_leases_at(prefix).find(|fixed| fixed.binding.duid == candidate.duid) {
             // It replaces the client's fixed lease, so it must not end earlier (R2).
             lease.valid_until = lease.valid_until.max(own.valid_until);
         }
-        Ok(self.check_pool_import(&candidate, lease)?)
+        self.check_pool_import(&candidate, lease)
     }
 
     fn is_unexpired(&self, lease: &Lease) -> bool {
@@ -130,7 +147,7 @@ impl ImportChecker<'_> {
         candidate: &Candidate<'_>,
         reserved: &Reservation,
         is_in_pool: bool,
-    ) -> Result<Option<Import>, &'static str> {
+    ) -> Result<Option<Import>, ImportRefusal> {
         let &Candidate { raw, prefix, ref duid, replace, .. } = candidate;
         let ends = self.cluster.time.after_lifetime(Lifetime::from_wire(raw.left_secs));
         let pool_lease = self
@@ -143,7 +160,7 @@ impl ImportChecker<'_> {
         let is_in_doubt = !self.knows_all_promises()
             && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if last != duid);
         if !replace && (is_in_doubt || !others.all(|old| self.is_outdated(old, ends))) {
-            return Err(ALREADY_ASSIGNED);
+            return Err(ImportRefusal::AlreadyAssigned);
         }
         let own =
             self.fixed_leases_at(prefix).find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
@@ -181,10 +198,9 @@ impl ImportChecker<'_> {
                 Import::Fixed(self.imported_lease(raw, prefix, own.binding.clone(), None), true)
             }))
         } else if !is_in_pool {
-            Err("reserved for another client: remove the reservation until this lease expires")
+            Err(ImportRefusal::Reserved)
         } else if is_open_to_others && !replace && !self.knows_all_promises() {
-            Err("a frontend may already have assigned it to its reserved host: stop the frontends, or use \
-         --replace")
+            Err(ImportRefusal::PossiblyAssigned)
         } else {
             Ok(None)
         }
@@ -197,13 +213,13 @@ impl ImportChecker<'_> {
     }
 
     /// Checks a new pool lease against the existing record.
-    fn check_pool_import(&self, candidate: &Candidate<'_>, lease: Lease) -> Result<Import, &'static str> {
+    fn check_pool_import(&self, candidate: &Candidate<'_>, lease: Lease) -> Result<Import, ImportRefusal> {
         let &Candidate { raw, prefix, replace, .. } = candidate;
         let Some(old) = &self.leases.overlapping(prefix).next() else {
             return Ok(Import::Record(lease));
         };
         if (old.prefix, old.pool) != (prefix, lease.pool) {
-            return Err("overlaps a lease of a removed pool: wait until that lease is freed");
+            return Err(ImportRefusal::OverlapsRemovedPool);
         }
         let is_same = (&old.binding, old.state) == (&lease.binding, lease.state);
         let is_declined = raw.declined && old.state == LeaseState::Abandoned;
@@ -225,7 +241,7 @@ impl ImportChecker<'_> {
             _ => self.is_outdated(old, ends),
         };
         if !is_replaceable && !replace {
-            return Err(ALREADY_ASSIGNED);
+            return Err(ImportRefusal::AlreadyAssigned);
         }
         Ok(Import::Record(lease))
     }

@@ -3,6 +3,7 @@
 //! Each hook has its own queue, so a dead receiver cannot displace another's events.
 
 use super::records::Records;
+use crate::machine::error::InvalidRow;
 use crate::machine::outcome::Outcome;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::ClusterTime;
@@ -162,9 +163,9 @@ impl HookTable {
     }
 
     /// The hook must have been loaded first.
-    pub(crate) fn load_event(&mut self, id: u64, number: u64, row: &[u8]) -> Result<(), String> {
-        HookEvent::decode(number, row).ok_or("the hook event is invalid")?;
-        self.by_id.loaded_mut(&id).ok_or("the event's hook is missing")?.count_queued(row);
+    pub(crate) fn load_event(&mut self, id: u64, number: u64, row: &[u8]) -> Result<(), InvalidRow> {
+        HookEvent::decode(number, row).ok_or(InvalidRow::HookEvent)?;
+        self.by_id.loaded_mut(&id).ok_or(InvalidRow::MissingHook)?.count_queued(row);
         self.events.load((id, number), row.into());
         Ok(())
     }

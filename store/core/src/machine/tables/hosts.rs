@@ -1,5 +1,6 @@
 //! The table of store-managed hosts. Hosts from the network file are kept in the network.
 
+use crate::machine::error::IndexError;
 use leasehold_proto::host::{Host, HostIndex, HostKey, HostName};
 use leasehold_proto::lookup::AnswerKeys;
 use leasehold_proto::sorted_table::{Keyed, SortedTable};
@@ -203,10 +204,10 @@ impl HostTable {
     }
 
     /// Checks that the indexes have one entry per name and key.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), IndexError> {
         let keys = self.values().flat_map(|host| host.key.variants()).count();
         let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(), keys];
-        consistent.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
+        if consistent { Ok(()) } else { Err(IndexError::Hosts) }
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<u64> {

@@ -1,7 +1,7 @@
 //! The state of a pool generation, and its row.
 
 use super::limits::{PromiseLimits, UnackedLimits};
-use leasehold_proto::convert::address;
+use leasehold_proto::convert::{ConvertError, address};
 use leasehold_proto::network::stored_pool;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -140,13 +140,12 @@ impl PoolState {
         }
     }
 
-    pub(crate) fn from_row(row: &v1::PoolRow) -> Result<Self, String> {
-        let wire = row.pool.clone().ok_or("`pool` is missing")?;
-        let pool = stored_pool(&wire, LinkId(row.link), RelationshipId(row.relationship))
-            .map_err(|e| e.to_string())?;
+    pub(crate) fn from_row(row: &v1::PoolRow) -> Result<Self, ConvertError> {
+        let wire = row.pool.clone().ok_or(ConvertError::Missing("pool"))?;
+        let pool = stored_pool(&wire, LinkId(row.link), RelationshipId(row.relationship))?;
         let sweep_from = match row.sweep_from.as_slice() {
             [] => None,
-            bytes => Some(address(bytes, "sweep_from").map_err(|e| e.to_string())?),
+            bytes => Some(address(bytes, "sweep_from")?),
         };
         let max = PromiseLimits::from_wire(row.mclt_secs_max, row.autonomy_ms_max);
         Ok(Self {

@@ -5,6 +5,7 @@
 
 use super::address_spans::AddressSpans;
 use super::records::Records;
+use crate::machine::error::IndexError;
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -322,7 +323,7 @@ impl RangeTable {
     ///
     /// # Errors
     /// Identifies the inconsistent pool.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), IndexError> {
         let mut rebuilt = Self::default();
         for (range, state) in self.records.iter() {
             rebuilt.set(*range, *state);
@@ -333,7 +334,7 @@ impl RangeTable {
             || rebuilt.owned != self.owned
             || rebuilt.by_owner != self.by_owner
         {
-            return Err("the index of owners does not match the ranges".to_owned());
+            return Err(IndexError::RangeOwners);
         }
         match rebuilt
             .pools
@@ -341,7 +342,7 @@ impl RangeTable {
             .chain(self.pools.keys())
             .find(|id| rebuilt.of_pool(**id) != self.of_pool(**id))
         {
-            Some(id) => Err(format!("pool {id} counts {:?}", self.of_pool(*id))),
+            Some(id) => Err(IndexError::PoolCounts { pool: *id, counts: format!("{:?}", self.of_pool(*id)) }),
             None => Ok(()),
         }
     }

@@ -1,6 +1,7 @@
 //! The reservation table, and the scan rounds that check waiting reservations.
 
 use super::reservation_record::ReservationRecord;
+use crate::machine::error::IndexError;
 use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience};
 use leasehold_proto::convert::{self, ConvertError};
@@ -248,7 +249,7 @@ impl ReservationTable {
     }
 
     /// Checks the indexes and `bounds_max` against the records.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), IndexError> {
         let mut lengths = PrefixLengths::default();
         for record in self.iter() {
             lengths.add(record.shared.prefix);
@@ -258,9 +259,7 @@ impl ReservationTable {
         let consistent = lengths == self.lengths
             && waiting.eq(&self.waiting)
             && self.iter().all(|r| is_covered(r.shared.bounds));
-        consistent
-            .then_some(())
-            .ok_or_else(|| "the indexes of reservations do not fit the records".to_owned())
+        if consistent { Ok(()) } else { Err(IndexError::Reservations) }
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<Prefix> {

@@ -1,5 +1,6 @@
 //! Row keys: a family byte followed by an order-preserving key.
 
+use crate::machine::error::InvalidRow;
 use leasehold_proto::types::{Epoch, PoolId, Prefix, RangeId, RelationshipId};
 
 /// Identifies a row. Families are ordered so that rows can be restored in key order: pools precede leases.
@@ -123,9 +124,8 @@ impl RowKey {
         }
     }
 
-    pub(crate) fn decode(key: &[u8]) -> Result<Self, String> {
-        let unknown = "unknown row type, possibly written by a newer release";
-        Self::parse(key).ok_or_else(|| unknown.to_owned())
+    pub(crate) fn decode(key: &[u8]) -> Result<Self, InvalidRow> {
+        Self::parse(key).ok_or(InvalidRow::UnknownKey)
     }
 
     fn parse(key: &[u8]) -> Option<Self> {

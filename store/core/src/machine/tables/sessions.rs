@@ -1,6 +1,7 @@
 //! The session table, which also tracks each frontend's current session and each relationship's members.
 
 use super::records::Records;
+use leasehold_proto::convert::ConvertError;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, RangeId, RelationshipId, UpdateSeq};
@@ -122,9 +123,9 @@ impl Session {
         }
     }
 
-    pub(crate) fn from_row(row: &v1::SessionRow) -> Result<Self, String> {
+    pub(crate) fn from_row(row: &v1::SessionRow) -> Result<Self, ConvertError> {
         Ok(Self {
-            frontend: FrontendId::new(&row.frontend).map_err(|e| e.to_string())?,
+            frontend: FrontendId::new(&row.frontend)?,
             applied_sequence: UpdateSeq(row.applied_sequence),
             applied_nonce: row.applied_nonce,
             working_set_version: row.working_set_version,
@@ -135,7 +136,7 @@ impl Session {
             acked_index: LogIndex(row.acked_index),
             superseded_by: (row.superseded_by != 0).then_some(Epoch(row.superseded_by)),
             superseded_index: LogIndex(row.superseded_index),
-            host: row.host.as_ref().map(HostProof::try_from).transpose().map_err(|e| e.to_string())?,
+            host: row.host.as_ref().map(HostProof::try_from).transpose()?,
             proven_terminated: row.proven_gone_ms.map(ClusterTime::from_millis),
             declared_down: row.declared_down_ms.map(ClusterTime::from_millis),
             knows_until: row.removed_ms.map(ClusterTime::from_millis),
@@ -258,14 +259,14 @@ impl Members {
         v1::RelationshipRow { id: id.0, members: members.collect(), former_name, former_server_duid }
     }
 
-    pub(crate) fn from_row(row: &v1::RelationshipRow) -> Result<Self, String> {
+    pub(crate) fn from_row(row: &v1::RelationshipRow) -> Result<Self, ConvertError> {
         let mut members = Self::default();
         if !row.former_name.is_empty() {
-            let duid = Duid::new(&row.former_server_duid).map_err(|e| e.to_string())?;
+            let duid = Duid::new(&row.former_server_duid)?;
             members.former = Some((row.former_name.clone(), duid));
         }
         for member in &row.members {
-            let frontend = FrontendId::new(&member.frontend).map_err(|e| e.to_string())?;
+            let frontend = FrontendId::new(&member.frontend)?;
             let left = (member.left_index != 0).then_some(LogIndex(member.left_index));
             if left.is_none() {
                 members.joined.insert(frontend.clone(), LogIndex(member.joined_index));

@@ -187,7 +187,7 @@ proptest! {
             let batch = CommandBatch::new(ClusterTime::from_millis(now), commands);
             let index = LogIndex(n as u64 + 1);
             let applied = machine.apply(index, &batch);
-            invariants::check(&machine).map_err(TestCaseError::fail)?;
+            invariants::check(&machine).map_err(|e| TestCaseError::fail(e.to_string()))?;
             for (key, value) in applied.rows.iter() {
                 match value {
                     Some(value) => { copy.insert(key.to_vec(), value.to_vec()); }

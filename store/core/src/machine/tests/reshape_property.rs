@@ -128,7 +128,7 @@ impl Model {
         self.index += 1;
         let batch = CommandBatch::new(ClusterTime::from_millis(self.now), commands);
         let applied = self.machine.apply(LogIndex(self.index), &batch);
-        invariants::check(&self.machine).map_err(TestCaseError::fail)?;
+        invariants::check(&self.machine).map_err(|e| TestCaseError::fail(e.to_string()))?;
         let index = self.index;
         self.stream.extend(applied.events.into_iter().map(|e| (index, e.event)));
         Ok(applied.outcomes)

@@ -24,10 +24,31 @@ pub const HOSTS_PER_COMMAND: usize = 1000;
 /// Maximum encoded size of a host. More options would not fit in a Reply.
 const BYTES_MAX: usize = 4096;
 
-fn result(outcome: Result<HostChange, String>) -> HostResult {
+/// Why a valid host cannot be stored or removed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum EditRefusal {
+    #[error("there is no network configuration yet: apply one first")]
+    NoNetwork,
+    /// The answer to a lookup has the name of an operator's host.
+    #[error("host `{0}` already exists")]
+    NameTaken(String),
+    #[error("host `{0}` already exists: use --replace, or choose another name")]
+    NeedsReplace(String),
+    #[error("host `{0}` is defined in the network file: change it there")]
+    DefinedInFile(String),
+    #[error("the store has reached its limit of {HOSTS_MAX} host reservations")]
+    TooManyHosts,
+    /// Describes the other host that has the same key or address.
+    #[error("{0}")]
+    Clash(String),
+    #[error("there is no host `{0}`")]
+    UnknownHost(String),
+}
+
+fn result(outcome: Result<HostChange, EditRefusal>) -> HostResult {
     match outcome {
         Ok(change) => HostResult { change: change.into(), ..Default::default() },
-        Err(why) => HostResult::refused(HostRefusal::Unspecified, why),
+        Err(why) => HostResult::refused(HostRefusal::Unspecified, why.to_string()),
     }
 }
 
@@ -44,7 +65,7 @@ pub(crate) fn put_hosts(
     out: &mut Applied,
 ) -> Outcome {
     let Some(network) = writer.cluster.active_network().cloned() else {
-        let refusal = result(Err("there is no network configuration yet: apply one first".to_owned()));
+        let refusal = result(Err(EditRefusal::NoNetwork));
         return Outcome::Hosts(vec![refusal; hosts.len()]);
     };
     let put = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
@@ -117,26 +138,26 @@ pub(super) fn put_host(
     host: Arc<Host>,
     replace: bool,
     out: &mut Applied,
-) -> Result<HostChange, String> {
+) -> Result<HostChange, EditRefusal> {
     let name = &host.name;
     let is_answer = host.answer().is_some();
     let exists = match writer.hosts.named(name) {
         Some(old) if *old == host => return Ok(HostChange::Unchanged),
         Some(old) if is_answer && old.answer().is_none() => {
-            return Err(format!("host `{name}` already exists"));
+            return Err(EditRefusal::NameTaken(name.to_string()));
         }
         Some(_) if !replace => {
-            return Err(format!("host `{name}` already exists: use --replace, or choose another name"));
+            return Err(EditRefusal::NeedsReplace(name.to_string()));
         }
-        None if network.host_named(name).is_some() => return Err(defined_in_file_error(name)),
-        None if writer.hosts.len() >= HOSTS_MAX => {
-            return Err(format!("the store has reached its limit of {HOSTS_MAX} host reservations"));
+        None if network.host_named(name).is_some() => {
+            return Err(EditRefusal::DefinedInFile(name.to_string()));
         }
+        None if writer.hosts.len() >= HOSTS_MAX => return Err(EditRefusal::TooManyHosts),
         old => old.is_some(),
     };
     let is_obstacle = |other: &Host| other.name != *name && (is_answer || other.answer().is_none());
     if let Some(clash) = find_clash(writer.cluster, writer.hosts, writer.reservations, &host, is_obstacle) {
-        return Err(clash);
+        return Err(EditRefusal::Clash(clash));
     }
     if exists && let Some(old) = writer.hosts.remove(name) {
         withdraw(writer, &old, Some(&host), out);
@@ -161,8 +182,10 @@ pub(crate) fn remove_hosts(writer: &mut HostWriter<'_>, names: &[String], out: &
             withdraw(writer, &old, None, out);
             Ok(HostChange::Removed)
         }
-        None if host_named(writer.cluster, writer.hosts, name).is_some() => Err(defined_in_file_error(name)),
-        None => Err(format!("there is no host `{name}`")),
+        None if host_named(writer.cluster, writer.hosts, name).is_some() => {
+            Err(EditRefusal::DefinedInFile(name.clone()))
+        }
+        None => Err(EditRefusal::UnknownHost(name.clone())),
     };
     Outcome::Hosts(names.iter().map(remove).map(result).collect())
 }
@@ -220,8 +243,4 @@ pub(crate) fn follow_network(
             writer.reserve_for(&host, out);
         }
     }
-}
-
-fn defined_in_file_error(name: &str) -> String {
-    format!("host `{name}` is defined in the network file: change it there")
 }

@@ -20,6 +20,7 @@ use super::pool_state::PoolState;
 use super::pools::PoolTable;
 use super::ranges::RangeTable;
 use super::records::Records;
+use crate::machine::error::IndexError;
 use conflict::Conflict;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::Registration;
@@ -289,35 +290,37 @@ impl LeaseTable {
     ///
     /// # Errors
     /// Identifies the inconsistent lease or pool.
-    pub(crate) fn check(&self, pools: &PoolTable) -> Result<(), String> {
+    pub(crate) fn check(&self, pools: &PoolTable) -> Result<(), IndexError> {
         let mut counts = LeaseCounts::default();
         let mut ended = 0;
         for record in self.records.range(..) {
             let (prefix, lease) = (record.prefix, &record.without_extra());
             counts.count(lease, pools, true);
             if lease.acked_until > self.acked_until_max {
-                return Err(format!("{prefix} is acknowledged beyond the recorded maximum"));
+                return Err(IndexError::AckedBeyondMaximum(prefix));
             }
             if lease.state.awaits_freeing() {
                 ended += 1;
                 let relationship = relationship_of(lease, pools);
                 if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, prefix))) {
-                    return Err(format!("{prefix} is {} and not queued for freeing", lease.state.name()));
+                    return Err(IndexError::NotQueued { prefix, state: lease.state.name() });
                 }
             }
         }
         if !self.records.is_consistent() {
-            return Err("the index of addresses or bindings does not match the records".to_owned());
+            return Err(IndexError::AddressesOrBindings);
         }
         if self.counts.free_by_age != counts.free_by_age || self.counts.unconfirmed != counts.unconfirmed {
-            return Err("the index of free or unconfirmed leases does not match the records".to_owned());
+            return Err(IndexError::FreeOrUnconfirmed);
         }
         if self.queues.len() != ended {
-            return Err(format!("{} leases are queued for freeing, {ended} ended", self.queues.len()));
+            return Err(IndexError::QueueLength { queued: self.queues.len(), ended });
         }
         let counted = |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
         match pools.keys().find(|id| counted(&counts, id) != counted(&self.counts, id)) {
-            Some(id) => Err(format!("pool {id} counts {:?}", counted(&self.counts, id))),
+            Some(id) => {
+                Err(IndexError::PoolCounts { pool: *id, counts: format!("{:?}", counted(&self.counts, id)) })
+            }
             None => Ok(()),
         }
     }
