@@ -39,6 +39,11 @@ impl Replicated for Replica {
             None => (self.machine.apply(index, &batch), Vec::new()),
             Some(_) => self.machine.apply_with_changes(index, &batch),
         };
+        for violation in &applied.violations {
+            // Log reference: A store node found an inconsistency in its state, and skipped the affected record. It
+            // keeps running. Save a backup, and report a bug with this message.
+            tracing::error!(event = "invariant_violated", log_index, "internal error: {violation}");
+        }
         self.update_wall_clock(known_event);
         if let Some(history) = &self.history {
             history.applied(AppliedChanges {

@@ -32,6 +32,9 @@ pub(crate) enum InvalidRow {
 /// A state that only a bug can produce.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvariantError {
+    /// A rule reported this while it applied an entry.
+    #[error("{0}")]
+    Reported(&'static str),
     #[error("{0} and {1} overlap")]
     LeasesOverlap(Prefix, Prefix),
     #[error("the spans at {0} and {1} touch")]

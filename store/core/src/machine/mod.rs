@@ -4,6 +4,9 @@
 //! sessions, and changed rows. It is deterministic: no clock, entropy, I/O or hash map iteration. Each call performs
 //! at most [`STEP_MAX`] of the due changes and leaves the rest for the next.
 //!
+//! A rule that finds a state which only a bug can produce calls `Applied::record_violation` and skips the record,
+//! because a panic would stop every node. The store logs violations, and [`invariants::check`] fails after one.
+//!
 //! Each layer uses only those listed after it:
 //! - `replica`: [`Machine`], which owns the tables and calls the rules in order. Start at `replica/apply`.
 //! - `rules`: the decisions, as functions of the tables that they need.

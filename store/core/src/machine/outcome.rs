@@ -7,6 +7,7 @@ use leasehold_proto::registration::Registration;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix, RelationshipId, UpdateSeq};
 use leasehold_proto::v1::ChangeKind;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Everything that one apply produced.
@@ -23,6 +24,8 @@ pub struct Applied {
     /// Records that were added or removed, or whose client identifiers may have changed. Excludes plain lease renewals
     /// and the network's hosts.
     pub reindex: Vec<RecordKey>,
+    /// The invariants that the rules found violated. Not replicated: the fault may be in this node's indexes.
+    pub violations: BTreeSet<&'static str>,
 }
 
 /// Identifies a record that describes a client.
@@ -223,6 +226,12 @@ impl Applied {
         {
             self.reindex.push(RecordKey::Lease(prefix));
         }
+    }
+
+    /// Reports a state that only a bug can produce. Invalid input from a frontend or an operator is not a violation.
+    #[cold]
+    pub(super) fn record_violation(&mut self, description: &'static str) {
+        self.violations.insert(description);
     }
 
     pub(super) fn emit(&mut self, audience: Audience, event: StoreEvent) {

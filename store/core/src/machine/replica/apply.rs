@@ -112,6 +112,7 @@ impl Machine {
             self.queue_hook_events(&out.held, &changes, &requested);
         }
         self.take_changed_rows(&leases, &mut out);
+        self.activity.count_violations(&out.violations);
         (out, changes)
     }
 
@@ -262,7 +263,7 @@ impl Machine {
         if let Some(part) = &batch.handover {
             self.apply_handover(epoch, part, out);
         }
-        unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed);
+        unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed, out);
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
         self.registrar().apply_updates(epoch, &batch.registrations, out);
         // R6: a terminated session's ranges are closed, or about to be.

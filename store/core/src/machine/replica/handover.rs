@@ -35,7 +35,10 @@ impl Machine {
 
     /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
     pub(super) fn apply_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
-        let Some(session) = self.sessions.get(&epoch) else { return };
+        let Some(session) = self.sessions.get(&epoch) else {
+            out.record_violation("the session that hands over is missing");
+            return;
+        };
         let (frontend, shift) =
             (session.frontend.clone(), TimeShift { from: part.time, to: session.opened_at });
         if self.cluster.format < FORMAT_RECOVERY || part.cluster.is_none() || self.predecessors().is_empty() {

@@ -10,11 +10,15 @@ use leasehold_proto::host::Access;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 
-/// Checks all invariants. Skipped during a restore, when most do not hold yet.
+/// Checks that no rule has reported a violation, and then all invariants. Those are skipped during a restore, when
+/// most do not hold yet.
 ///
 /// # Errors
 /// Describes the first violation.
 pub fn check(machine: &Machine) -> Result<(), InvariantError> {
+    if let Some(description) = machine.counters().first_violation {
+        return Err(InvariantError::Reported(description));
+    }
     if machine.is_restoring() {
         return Ok(());
     }

@@ -141,6 +141,7 @@ impl Machine {
             &mut self.ranges,
             &mut self.leases,
             &numbered,
+            out,
         );
         // The members decide which sessions could have extended a lease.
         self.leases.rescan_all();

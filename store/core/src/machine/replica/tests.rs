@@ -1,11 +1,12 @@
 //! Tests that need access to the tables.
 
-use super::Machine;
+use super::{Machine, invariants};
 use crate::machine::command::{Command, CommandBatch};
+use crate::machine::error::InvariantError;
 use crate::machine::tables::journal::{EVENTS_MAX, RECORDS_MAX, SAMPLES_MAX};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::LogIndex;
+use leasehold_proto::types::{LogIndex, PoolId};
 use leasehold_proto::v1::{AuditRecord, EventRow};
 
 impl Machine {
@@ -20,6 +21,30 @@ impl Machine {
     pub(crate) fn quarantine_count(&self) -> usize {
         self.leases.quarantines.len()
     }
+}
+
+#[test]
+fn a_violation_is_reported_and_counted_but_changes_no_row() {
+    let batch = CommandBatch::new(ClusterTime::ZERO, Vec::new());
+    let (mut healthy, mut faulty) = (Machine::default(), Machine::default());
+    // The first entry sets the format, which rebuilds the list of unsettled pools.
+    healthy.apply(LogIndex(1), &batch);
+    faulty.apply(LogIndex(1), &batch);
+    faulty.pools.unsettled.insert(PoolId(7));
+
+    let expected = healthy.apply(LogIndex(2), &batch);
+    let applied = faulty.apply(LogIndex(2), &batch);
+    let description = "an unsettled pool is missing";
+    assert!(expected.violations.is_empty());
+    assert_eq!(Vec::from_iter(applied.violations), [description]);
+    assert_eq!(faulty.counters().invariant_violations, 1);
+    assert_eq!(applied.rows, expected.rows);
+    assert!(faulty.rows().eq(healthy.rows()));
+
+    // The simulation does not check after every entry.
+    faulty.pools.unsettled.clear();
+    assert!(faulty.apply(LogIndex(3), &batch).violations.is_empty());
+    assert_eq!(invariants::check(&faulty), Err(InvariantError::Reported(description)));
 }
 
 #[test]

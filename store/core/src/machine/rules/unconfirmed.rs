@@ -141,12 +141,17 @@ fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out:
 }
 
 /// Records a conflict for each of these fixed lease updates that is about to start a dispute.
-pub(crate) fn record_fixed_disputes(writer: &mut LeaseWriter<'_>, epoch: Epoch, updates: &[LeaseUpdate]) {
+pub(crate) fn record_fixed_disputes(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    updates: &[LeaseUpdate],
+    out: &mut Applied,
+) {
     let reservations = writer.reservations;
     for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
         let reservation = reservations.shared(claim.prefix);
         if let Some(lease) = reservation.and_then(|r| r.lease_disputed_by(claim.binding.duid.as_bytes())) {
-            record_dispute(writer, epoch, claim, &lease.binding);
+            record_dispute(writer, epoch, claim, &lease.binding, out);
         }
     }
 }

@@ -17,6 +17,13 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
+    pub(crate) fn count_violations(&mut self, violations: &BTreeSet<&'static str>) {
+        for &description in violations {
+            self.counters.invariant_violations += 1;
+            self.counters.first_violation.get_or_insert(description);
+        }
+    }
+
     /// Call this for an update that has taken effect.
     pub(crate) fn record_request(&mut self, update: &LeaseUpdate) {
         if update.requested
@@ -53,4 +60,8 @@ pub struct Counters {
     pub registrations_refused: u64,
     /// Updates with times that no correct frontend can send.
     pub times_bounded: u64,
+    /// Violated invariants. Each counts once per log entry.
+    pub invariant_violations: u64,
+    /// The description of the first one, which may have caused the others.
+    pub first_violation: Option<&'static str>,
 }

@@ -71,7 +71,10 @@ impl HostWriter<'_> {
         }
         let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else { return };
         for &prefix in &prefixes {
-            let Some(record) = self.reservations.get(&prefix) else { continue };
+            let Some(record) = self.reservations.get(&prefix) else {
+                out.record_violation("a waiting reservation is missing");
+                continue;
+            };
             let obstacle = self.obstacles().first_clears_at(record);
             if obstacle.is_none() && record.shared.host.is_none() {
                 if record.wait.as_ref().is_some_and(|wait| wait.taken_from_pools.is_none()) {

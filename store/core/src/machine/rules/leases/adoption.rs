@@ -55,7 +55,7 @@ pub(super) fn adopt(
                 .confirmation
                 .is_disputed_by(update.binding.duid.as_bytes(), (&record.binding, record.state))
             {
-                record_dispute(writer, epoch, update, &record.binding);
+                record_dispute(writer, epoch, update, &record.binding, out);
                 writer.publish(Lease { confirmation: Confirmation::Disputed, ..record.clone() }, out);
             }
             return Err(UpdateRefusal::NotAdopted);
@@ -94,7 +94,7 @@ fn put_adopted(
     home: LeasePool,
     out: &mut Applied,
 ) {
-    record_two_addresses(writer, epoch, &lease);
+    record_two_addresses(writer, epoch, &lease, out);
     writer.registrar().end_registrations_in(&lease, out);
     writer.put(lease);
     writer.activity.counters.adopted += 1;

@@ -7,6 +7,7 @@
 
 use super::writer::LeaseWriter;
 use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use crate::machine::outcome::Applied;
 use crate::machine::tables::{Conflict, ConflictKind};
 use leasehold_proto::lease::{Lease, LeaseUpdate};
 use leasehold_proto::types::{BindingKey, Epoch, Prefix};
@@ -19,9 +20,10 @@ pub(super) fn record_two_clients(
     epoch: Epoch,
     update: &LeaseUpdate,
     record: &Lease,
+    out: &mut Applied,
 ) {
     let kind = ConflictKind::TwoClients { lost: update.binding.clone(), valid_until: update.valid_until };
-    record_conflict(writer, epoch, update.prefix, record.binding.clone(), kind);
+    record_conflict(writer, epoch, update.prefix, record.binding.clone(), kind, out);
 }
 
 /// R11: records that a client claimed the unconfirmed lease of `holder`.
@@ -30,14 +32,20 @@ pub(crate) fn record_dispute(
     epoch: Epoch,
     claim: &LeaseUpdate,
     holder: &BindingKey,
+    out: &mut Applied,
 ) {
     let kind = ConflictKind::Disputed { claimant: claim.binding.clone() };
-    record_conflict(writer, epoch, claim.prefix, holder.clone(), kind);
+    record_conflict(writer, epoch, claim.prefix, holder.clone(), kind, out);
 }
 
 /// R9: records a conflict if the binding still has another address from another session, unless that address's
 /// pool was removed.
-pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, lease: &Lease) {
+pub(super) fn record_two_addresses(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    lease: &Lease,
+    out: &mut Applied,
+) {
     let is_offered = |lease: &Lease| {
         let mut pools = writer.pools.compatible(lease.binding.link, lease.binding.kind);
         writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
@@ -54,13 +62,8 @@ pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, l
         .find(|l| l.prefix != lease.prefix && l.epoch != epoch && is_offered(l))
         .map(|l| l.prefix);
     if let Some(earlier) = earlier {
-        record_conflict(
-            writer,
-            epoch,
-            lease.prefix,
-            lease.binding.clone(),
-            ConflictKind::TwoAddresses { earlier },
-        );
+        let kind = ConflictKind::TwoAddresses { earlier };
+        record_conflict(writer, epoch, lease.prefix, lease.binding.clone(), kind, out);
     }
 }
 
@@ -70,8 +73,12 @@ fn record_conflict(
     prefix: Prefix,
     kept: BindingKey,
     kind: ConflictKind,
+    out: &mut Applied,
 ) {
-    let Some(frontend) = writer.sessions.get(&epoch).map(|s| s.frontend.clone()) else { return };
+    let Some(frontend) = writer.sessions.get(&epoch).map(|s| s.frontend.clone()) else {
+        out.record_violation("the session that caused a conflict is missing");
+        return;
+    };
     match kind {
         ConflictKind::TwoClients { .. } => writer.activity.counters.conflicts_two_clients += 1,
         ConflictKind::TwoAddresses { .. } => writer.activity.counters.conflicts_two_addresses += 1,

@@ -69,7 +69,7 @@ pub(crate) fn record_all(
             if let Some(rival) = rival
                 && part.confirmation.is_confirmed()
             {
-                record_two_clients(writer, sender, &update, &rival);
+                record_two_clients(writer, sender, &update, &rival, out);
             }
             let home = LeasePool { pool: pool.id, relationship: pool.relationship };
             let lease = Lease {

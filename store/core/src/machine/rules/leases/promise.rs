@@ -66,7 +66,7 @@ pub(super) fn create(
         return Err(UpdateRefusal::NotGranted);
     }
     let lease = fresh_lease(writer, epoch, update, home);
-    record_two_addresses(writer, epoch, &lease);
+    record_two_addresses(writer, epoch, &lease, out);
     writer.registrar().end_registrations_in(&lease, out);
     writer.put(lease);
     writer.emit_lease(update, home.audience(epoch, update.pool != home.pool), out);
@@ -126,7 +126,7 @@ pub(super) fn promise_existing(
     if is_other && !is_off(Mechanism::FirstCommitWins) {
         // R8: the lease committed first wins. The same client in a pool and its replacement is not a conflict.
         if record.binding != update.binding {
-            record_two_clients(writer, epoch, update, record);
+            record_two_clients(writer, epoch, update, record, out);
         }
         return Err(UpdateRefusal::OtherClient);
     }

@@ -75,11 +75,15 @@ impl Reclaimer<'_> {
 
     /// Rechecks a lease, because terminated sessions may have fully expired. Returns whether it was freed.
     pub(crate) fn free_due(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
-        let Some(lease) = self.leases.get(&prefix) else { return false };
+        let Some(lease) = self.leases.get(&prefix) else {
+            out.record_violation("a lease that is due to be freed is missing");
+            return false;
+        };
         if !lease.state.awaits_freeing() {
             return false;
         }
         let Some(relationship) = self.pools.get(&lease.pool).map(|p| p.pool.relationship) else {
+            out.record_violation("a lease that is due to be freed has no pool");
             return false;
         };
         if may_free(self.cluster, self.sessions, self.pools, &lease, relationship) {
@@ -93,7 +97,10 @@ impl Reclaimer<'_> {
 
     /// Frees a lease and resets `acked_until` for the next assignment (R2).
     fn free(&mut self, prefix: Prefix, relationship: RelationshipId, out: &mut Applied) {
-        let Some(lease) = self.leases.get(&prefix) else { return };
+        let Some(lease) = self.leases.get(&prefix) else {
+            out.record_violation("a lease that is queued for freeing is missing");
+            return;
+        };
         let mut freed = Arc::unwrap_or_clone(lease);
         freed.state = LeaseState::Free;
         freed.confirmation = Confirmation::Confirmed;

@@ -55,7 +55,10 @@ impl LeaseWriter<'_> {
 
     /// Expires a due lease or ends its quarantine. Returns whether anything changed.
     pub(crate) fn lease_due(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
-        let Some(lease) = self.leases.get(&prefix) else { return false };
+        let Some(lease) = self.leases.get(&prefix) else {
+            out.record_violation("a lease that is due to end is missing");
+            return false;
+        };
         let next = match lease.state {
             LeaseState::Active => LeaseState::Expired,
             LeaseState::Abandoned => LeaseState::Reset,

@@ -55,7 +55,10 @@ fn settle_pool(
     budget: &mut usize,
     out: &mut Applied,
 ) {
-    let Some(state) = reclaimer.pools.get(&id) else { return };
+    let Some(state) = reclaimer.pools.get(&id) else {
+        out.record_violation("an unsettled pool is missing");
+        return;
+    };
     let (since, from) = match (state.retired, state.truncated) {
         (Some(index), _) => (Some(index), 0),
         (None, truncated) => (truncated, state.last_offered_index().saturating_add(1)),

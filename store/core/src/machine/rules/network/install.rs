@@ -11,7 +11,7 @@
 use super::reshape::{reshape, retire, same_generation};
 use super::successors::prepare_successors;
 use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SHORT_DUIDS, FORMAT_STABLE_IDS};
-use crate::machine::outcome::{NetworkRefusal, invalid};
+use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
 use leasehold_proto::network::Network;
@@ -177,6 +177,7 @@ pub(crate) fn update_pools(
     ranges: &mut RangeTable,
     leases: &mut LeaseTable,
     network: &Network,
+    out: &mut Applied,
 ) {
     refresh_former_grants(pools, ranges);
     let configured: BTreeSet<PoolId> = network.pools.iter().map(|p| p.id).collect();
@@ -186,13 +187,13 @@ pub(crate) fn update_pools(
         .map(|p| p.pool.id)
         .collect();
     for id in removed {
-        retire(cluster, pools, ranges, leases, id);
+        retire(cluster, pools, ranges, leases, id, out);
     }
     for (pool, wire) in network.pools.iter().zip(&network.to_wire().pools) {
         if !pools.contains_key(&pool.id) {
             pools.insert(pool.id, PoolState::new(pool, wire));
         }
-        reshape(cluster, sessions, pools, ranges, leases, pool, wire);
+        reshape(cluster, sessions, pools, ranges, leases, (pool, wire), out);
     }
     prepare_successors(cluster, sessions, pools);
 }

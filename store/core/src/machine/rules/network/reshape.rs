@@ -14,6 +14,7 @@
 //! Shrinking or removing a pool counts the affected records in one step, whose duration grows with their number.
 
 use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_TIMES_BOUNDED};
+use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::granted_before::{record_former_grants, was_granted_before};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
@@ -135,9 +136,13 @@ pub(super) fn retire(
     ranges: &mut RangeTable,
     leases: &mut LeaseTable,
     id: PoolId,
+    out: &mut Applied,
 ) {
     let at = cluster.applied;
-    let Some(state) = pools.get_mut(id) else { return };
+    let Some(state) = pools.get_mut(id) else {
+        out.record_violation("the pool to retire is missing");
+        return;
+    };
     state.retired = Some(at);
     state.truncated = None;
     state.sweep_from = Some(state.pool.geometry.first_bits());
@@ -153,14 +158,17 @@ pub(super) fn reshape(
     pools: &mut PoolTable,
     ranges: &mut RangeTable,
     leases: &mut LeaseTable,
-    pool: &Pool,
-    wire: &v1::Pool,
+    (pool, wire): (&Pool, &v1::Pool),
+    out: &mut Applied,
 ) {
     let at = cluster.applied;
     revive(pools, ranges, leases, pool.id);
     let all_acked = all_acked_limits(sessions, pools, pool.id);
     let tracks_acks = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let Some(state) = pools.get_mut(pool.id) else { return };
+    let Some(state) = pools.get_mut(pool.id) else {
+        out.record_violation("a configured pool is missing");
+        return;
+    };
     let (before, now) = (state.offered_last_slot, pool.geometry.last_slot());
     let extent = state.pool.geometry;
     let mut stored = pool.clone();

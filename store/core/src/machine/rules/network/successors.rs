@@ -134,7 +134,10 @@ pub(super) fn migrate_lease(
     out: &mut Applied,
 ) {
     let relationship_of = |id: &PoolId| writer.pools.get(id).map(|state| state.pool.relationship);
-    let Some(lease) = writer.leases.get(&prefix) else { return };
+    let Some(lease) = writer.leases.get(&prefix) else {
+        out.record_violation("the lease to migrate is missing");
+        return;
+    };
     let (before, now) = (relationship_of(&lease.pool), relationship_of(&successor));
     let lease = lease_in_pool(writer.pools, successor, &lease);
     let shared = Arc::new(lease.clone());

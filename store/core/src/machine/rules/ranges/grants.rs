@@ -76,7 +76,10 @@ fn grant(
     budget: &mut usize,
     out: &mut Applied,
 ) {
-    let Some(session) = allocator.sessions.get(&epoch) else { return };
+    let Some(session) = allocator.sessions.get(&epoch) else {
+        out.record_violation("the session that requests ranges is missing");
+        return;
+    };
     let frontend = session.frontend.clone();
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
     let is_spare = request.is_spare && is_new_format;

@@ -8,9 +8,11 @@ use leasehold_proto::session::{RangeRecord, StoreEvent};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
 
 pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Applied) {
-    if let Some(pool) = pools.get(&record.range.pool) {
-        out.emit(Audience::Relationship(pool.pool.relationship), StoreEvent::Range(record));
-    }
+    let Some(pool) = pools.get(&record.range.pool) else {
+        out.record_violation("a changed range has no pool");
+        return;
+    };
+    out.emit(Audience::Relationship(pool.pool.relationship), StoreEvent::Range(record));
 }
 
 /// R1: grants a range to `owner`, which must be its frontend's current session.
@@ -87,6 +89,7 @@ pub(crate) fn free_range(
     out: &mut Applied,
 ) {
     let (Some(state), Some(pool)) = (ranges.get(&range).copied(), pools.get(&range.pool)) else {
+        out.record_violation("the range to free, or its pool, is missing");
         return;
     };
     let is_withdrawn = pool.retired.is_some() || pool.reaches_past_offer(range.index);
@@ -114,7 +117,10 @@ pub(crate) fn set_closed(
     closed: bool,
     out: &mut Applied,
 ) {
-    let Some(state) = ranges.get(&range).copied() else { return };
+    let Some(state) = ranges.get(&range).copied() else {
+        out.record_violation("the range to close or reopen is missing");
+        return;
+    };
     let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
     ranges.set(range, RangeState { used, ..state });
     let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);

@@ -69,7 +69,10 @@ impl SessionWriter<'_> {
     /// Runs a session's due transitions: ending at its deadline, reopening its ranges per pool on full expiry,
     /// eviction if superseded, and finally deletion. Returns how much of the entry's [`STEP_MAX`] it used.
     pub(crate) fn session_due(&mut self, epoch: Epoch, out: &mut Applied) -> usize {
-        let Some(session) = self.sessions.get(&epoch) else { return 0 };
+        let Some(session) = self.sessions.get(&epoch) else {
+            out.record_violation("a session with a due transition is missing");
+            return 0;
+        };
         let mut changed = false;
         if !session.is_terminated()
             && !session.closed

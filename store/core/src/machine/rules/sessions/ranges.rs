@@ -31,7 +31,10 @@ impl SessionWriter<'_> {
     /// Frees the ranges in which a session has reported every lease, and closes the others. The session must have
     /// stopped or terminated. Handles at most `limit` ranges, and returns how many.
     pub(super) fn withdraw_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
-        let Some(session) = self.sessions.get(&epoch) else { return 0 };
+        let Some(session) = self.sessions.get(&epoch) else {
+            out.record_violation("the session whose ranges are withdrawn is missing");
+            return 0;
+        };
         let freed = release_ranges_of(self.pools, self.ranges, (epoch, session), None, limit, out);
         let open = self.ranges.first_open(epoch, limit - freed);
         for range in &open {
@@ -68,7 +71,10 @@ impl SessionWriter<'_> {
 
     /// R4: frees up to `limit` of a session's ranges in pools for which it has fully expired, and returns how many.
     pub(crate) fn reopen_expired_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
-        let Some(session) = self.sessions.get(&epoch) else { return 0 };
+        let Some(session) = self.sessions.get(&epoch) else {
+            out.record_violation("the session whose ranges are reopened is missing");
+            return 0;
+        };
         let mut expired = Vec::new();
         for pool in self.ranges.pools_owned_in(epoch) {
             let state = self.pools.get(&pool);
