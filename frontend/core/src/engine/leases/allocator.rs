@@ -34,12 +34,18 @@ struct Search<'a> {
     wanted: &'a LeaseRequest<'a>,
 }
 
+impl Search<'_> {
+    /// Whether the message is already waiting for a range, in which case it gets no other lease of this kind.
+    fn is_awaiting_range(self, effects: &ReplyEffects) -> bool {
+        self.wanted.may_wait && effects.awaits_range(self.ia.kind)
+    }
+}
+
 /// Searches the lease table on behalf of one message.
 pub(super) struct Allocator<'a> {
     pub(super) session: &'a Session,
     pub(super) table: &'a LeaseTable,
     pub(super) working_ranges: &'a RefCell<WorkingRanges>,
-    pub(super) effects: &'a ReplyEffects,
     /// The reservations in usable ranges are known (R10).
     pub(super) knows_reservations: bool,
     /// The store may grant more ranges when the handover is complete (R11).
@@ -53,6 +59,7 @@ impl Allocator<'_> {
         now: LocalTime,
         ia: IaRef<'_>,
         wanted: &LeaseRequest<'_>,
+        effects: &mut ReplyEffects,
     ) -> Result<NewLease, NoLease> {
         if !wanted.pools.iter().any(|id| self.matching_pool(ia, *id).is_some()) {
             return Err(NoLease::NoPool);
@@ -61,29 +68,18 @@ impl Allocator<'_> {
             return Err(NoLease::TooMany);
         }
         let search = Search { now, ia, wanted };
-        if !self.session.may_assign() || !self.knows_reservations || self.is_awaiting_range(search) {
+        if !self.session.may_assign() || !self.knows_reservations || search.is_awaiting_range(effects) {
             return Err(NoLease::Unavailable);
         }
         // A lookup finds a client's leases, but not those of its line.
         if ia.line.is_some() && !self.session.is_loaded() {
             return Err(NoLease::Unavailable);
         }
-        let found = self.try_hint(search).or_else(|| {
-            let length = |id: &PoolId| self.table.network().pool(*id).map(|pool| pool.geometry.length_bits());
-            let same_group = |a: &PoolId, b: &PoolId| !wanted.by_length || length(a) == length(b);
-            let mut groups = wanted.pools.chunk_by(same_group);
-            groups.find_map(|pools| {
-                if self.is_awaiting_range(search) {
-                    None
-                } else {
-                    self.try_previous(search, pools).or_else(|| self.allocate(search, pools))
-                }
-            })
-        });
+        let found = self.try_hint(search, effects).or_else(|| self.try_pools(search, effects));
         if found.is_none()
             && (self.is_handing_over || wanted.pools.iter().any(|id| self.is_grant_pending(search, *id)))
         {
-            self.effects.set_grant_pending();
+            effects.set_grant_pending();
         }
         found.ok_or_else(|| self.failure_reason(search))
     }
@@ -119,10 +115,10 @@ impl Allocator<'_> {
     }
 
     /// The hinted lease, unless it is kept for another client.
-    fn try_hint(&self, search: Search<'_>) -> Option<NewLease> {
+    fn try_hint(&self, search: Search<'_>, effects: &mut ReplyEffects) -> Option<NewLease> {
         let hint = search.wanted.hint?;
         let Some(new) = self.try_prefix(search, search.wanted.pools, hint) else {
-            self.request_range_of(search, hint);
+            self.request_range_of(search, hint, effects);
             return None;
         };
         let vacancy = self.table.records().vacancy(new.prefix);
@@ -142,7 +138,7 @@ impl Allocator<'_> {
 
     /// Requests the unowned range that contains a free hinted address, so that clients of a replaced server keep
     /// their addresses.
-    fn request_range_of(&self, search: Search<'_>, hint: Prefix) {
+    fn request_range_of(&self, search: Search<'_>, hint: Prefix, effects: &mut ReplyEffects) {
         let pool = self.table.network().pool_of(hint).filter(|pool| search.wanted.pools.contains(&pool.id));
         let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else { return };
         if search.wanted.may_wait
@@ -156,8 +152,24 @@ impl Allocator<'_> {
                 .pool_in_demand(pool.id)
                 .is_some_and(|ranges| ranges.demand.request_hinted(search.now, range.index))
         {
-            self.effects.await_range(search.ia.kind, pool.id);
+            effects.await_range(search.ia.kind, pool.id);
         }
+    }
+
+    /// Searches the pools in order, one prefix length at a time if the client asked for a length.
+    fn try_pools(&self, search: Search<'_>, effects: &mut ReplyEffects) -> Option<NewLease> {
+        let length = |id: &PoolId| self.table.network().pool(*id).map(|pool| pool.geometry.length_bits());
+        let same_group = |a: &PoolId, b: &PoolId| !search.wanted.by_length || length(a) == length(b);
+        for pools in search.wanted.pools.chunk_by(same_group) {
+            if search.is_awaiting_range(effects) {
+                return None;
+            }
+            let found = self.try_previous(search, pools).or_else(|| self.allocate(search, pools, effects));
+            if found.is_some() {
+                return found;
+            }
+        }
+        None
     }
 
     /// The IA's previous lease, if it is free.
@@ -181,7 +193,7 @@ impl Allocator<'_> {
     }
 
     /// Allocates a slot, preferring those without affinity. Records demand for more ranges if there is none.
-    fn allocate(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
+    fn allocate(&self, search: Search<'_>, pools: &[PoolId], effects: &mut ReplyEffects) -> Option<NewLease> {
         let Search { ia, wanted, .. } = search;
         let relay = wanted
             .relay
@@ -198,7 +210,7 @@ impl Allocator<'_> {
                 return Some(new);
             }
             if wanted.may_wait && self.may_be_granted(search.now, pool.id) {
-                self.effects.await_range(search.ia.kind, pool.id);
+                effects.await_range(search.ia.kind, pool.id);
                 if let Some(ranges) = self.table.ranges().pool_in_demand(pool.id) {
                     ranges.demand.missed(search.now);
                     // Request more even if slots kept for other clients remain.
@@ -209,7 +221,7 @@ impl Allocator<'_> {
             if !self.session.is_connected()
                 && self.table.ranges().pool(pool.id).is_some_and(|ranges| !ranges.demand.is_exhausted())
             {
-                self.effects.skip_pool();
+                effects.skip_pool();
             }
             tried.push((pool, promise));
         }
@@ -234,11 +246,6 @@ impl Allocator<'_> {
         self.usable_pool(search, pool).is_some()
             && self.may_be_granted(search.now, pool)
             && self.table.ranges().pool(pool).is_some_and(|ranges| ranges.demand.is_grant_pending())
-    }
-
-    /// Whether the message is already waiting for a range, in which case it gets no other lease of this kind.
-    fn is_awaiting_range(&self, Search { ia, wanted, .. }: Search<'_>) -> bool {
-        wanted.may_wait && self.effects.awaits_range(ia.kind)
     }
 
     fn pick(

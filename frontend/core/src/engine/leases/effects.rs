@@ -5,7 +5,6 @@
 
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, IaKind, PoolId};
-use std::cell::Cell;
 use std::time::Duration;
 
 /// The updates and the time limits of one Reply.
@@ -33,62 +32,60 @@ impl CommitWait {
 /// extension.
 #[derive(Debug, Default)]
 pub(crate) struct ReplyEffects {
-    commit_wait: Cell<Option<CommitWait>>,
+    commit_wait: Option<CommitWait>,
     /// The earliest autonomy deadline that the Reply depends on.
-    deadline: Cell<Option<LocalTime>>,
-    awaited: Cell<[Option<PoolId>; 2]>,
-    skipped_pool: Cell<bool>,
-    grant_pending: Cell<bool>,
+    deadline: Option<LocalTime>,
+    awaited: [Option<PoolId>; 2],
+    skipped_pool: bool,
+    grant_pending: bool,
 }
 
 impl ReplyEffects {
     /// The commit, if any, that the Reply must wait for.
     pub(crate) fn commit_wait(&self) -> Option<CommitWait> {
-        let deadline = self.deadline.get().unwrap_or(LocalTime::NEVER);
-        Some(CommitWait { deadline, ..self.commit_wait.get()? })
+        let deadline = self.deadline.unwrap_or(LocalTime::NEVER);
+        Some(CommitWait { deadline, ..self.commit_wait? })
     }
 
-    /// The address pool and prefix pool from which the message awaits a range.
-    pub(crate) fn awaited_ranges(&self) -> [Option<PoolId>; 2] {
-        self.awaited.get()
+    /// The address pool and prefix pool from which the message awaits a range; `None` if it awaits neither.
+    pub(crate) fn awaited_ranges(&self) -> Option<[Option<PoolId>; 2]> {
+        if self.awaited == [None; 2] { None } else { Some(self.awaited) }
     }
 
     /// Whether a pool had no free slot locally while the store was unreachable. The partner may have a reserve in it.
     pub(crate) fn has_skipped_pool(&self) -> bool {
-        self.skipped_pool.get()
+        self.skipped_pool
     }
 
     /// Whether an IA got no lease only because the store has not answered a request for ranges yet.
     pub(crate) fn is_grant_pending(&self) -> bool {
-        self.grant_pending.get()
+        self.grant_pending
     }
 
-    pub(super) fn set_grant_pending(&self) {
-        self.grant_pending.set(true);
+    pub(super) fn set_grant_pending(&mut self) {
+        self.grant_pending = true;
     }
 
-    pub(super) fn skip_pool(&self) {
-        self.skipped_pool.set(true);
+    pub(super) fn skip_pool(&mut self) {
+        self.skipped_pool = true;
     }
 
-    pub(super) fn await_range(&self, kind: IaKind, pool: PoolId) {
-        let mut awaited = self.awaited.get();
-        awaited[usize::from(kind == IaKind::Pd)] = Some(pool);
-        self.awaited.set(awaited);
+    pub(super) fn await_range(&mut self, kind: IaKind, pool: PoolId) {
+        self.awaited[usize::from(kind == IaKind::Pd)] = Some(pool);
     }
 
     pub(super) fn awaits_range(&self, kind: IaKind) -> bool {
-        self.awaited.get()[usize::from(kind == IaKind::Pd)].is_some()
+        self.awaited[usize::from(kind == IaKind::Pd)].is_some()
     }
 
-    pub(super) fn add_deadline(&self, deadline: LocalTime) {
-        self.deadline.set(Some(self.deadline.get().map_or(deadline, |known| known.min(deadline))));
+    pub(super) fn add_deadline(&mut self, deadline: LocalTime) {
+        self.deadline = Some(self.deadline.map_or(deadline, |known| known.min(deadline)));
     }
 
     /// Makes the Reply wait up to `wait` for the commit of the update at `position`.
-    pub(super) fn await_commit(&self, epoch: Epoch, position: u64, wait: Duration) {
-        let before = self.commit_wait.get().map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
+    pub(super) fn await_commit(&mut self, epoch: Epoch, position: u64, wait: Duration) {
+        let before = self.commit_wait.map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
         let (position, wait) = (position.max(before.0), wait.max(before.1));
-        self.commit_wait.set(Some(CommitWait { epoch, position, wait, deadline: LocalTime::NEVER }));
+        self.commit_wait = Some(CommitWait { epoch, position, wait, deadline: LocalTime::NEVER });
     }
 }

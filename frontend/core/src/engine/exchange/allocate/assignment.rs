@@ -8,7 +8,7 @@ use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Status};
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::exchange::message::{length_hint, listed_prefixes};
 use crate::engine::leases::{
-    IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, Owner,
+    IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, Owner, ReplyEffects,
 };
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::Lifetime;
@@ -164,6 +164,7 @@ pub(super) fn remaining_entry(
 pub(super) fn extend_held(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: IaRef<'_>,
     prefix: Prefix,
     answer: &mut IaAnswer,
@@ -178,7 +179,7 @@ pub(super) fn extend_held(
         && cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
     let cached =
         may_be_cached.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
-    let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, cx.effects)) {
+    let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects)) {
         Some(terms) => Some(extended(terms)),
         None => remaining_entry(cx, leases, ia, prefix),
     };
@@ -225,6 +226,12 @@ pub(super) fn refuse(answer: &mut IaAnswer, refusal: NoLease) {
         }
         NoLease::Unavailable => answer.outcome = IaOutcome::Unavailable,
     }
+}
+
+/// Makes the message wait for the decision on a claim of this IA (R7).
+pub(super) fn await_decision(mut answer: IaAnswer) -> IaAnswer {
+    answer.outcome = IaOutcome::AwaitingDecision;
+    answer
 }
 
 /// Omits an IA from the response, because only another server could know about its leases.

@@ -11,7 +11,7 @@ use crate::engine::exchange::config::topology::Topology;
 use crate::engine::exchange::message::{Sender, listed_prefix};
 use crate::engine::exchange::reconfigure::Offer;
 use crate::engine::exchange::relay_data;
-use crate::engine::leases::{ClientLine, IaRef, KnownLease, Leases, NoLease, ReplyEffects};
+use crate::engine::leases::{ClientLine, IaRef, KnownLease, Leases, NoLease};
 use crate::engine::packet::Packet;
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::{LeaseExtra, RelayData, StoredExtra};
@@ -69,8 +69,6 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) claims_left: Cell<Option<u8>>,
     /// Cached allocation failures for addresses and for prefixes, so that later IAs of the same kind skip the search.
     pub(crate) refusals: [Cell<Option<NoLease>>; 2],
-    /// Shared by the contexts of all relationships that are tried for the message.
-    pub(crate) effects: &'a ReplyEffects,
     /// Whether the message may wait for a range that the store may grant soon.
     pub(crate) may_wait: bool,
     /// The message was held, so the client may have sent newer ones.

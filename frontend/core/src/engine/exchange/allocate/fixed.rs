@@ -1,7 +1,7 @@
 //! Answers the IAs that carry a host's fixed leases. Pools serve its other IAs, and all of them until its
 //! reservations become active.
 
-use super::assignment::{extended, known_leases, omit};
+use super::assignment::{await_decision, extended, known_leases, omit};
 use super::context::Context;
 use super::foreign::{defers_to_other_servers, is_foreign};
 use super::interfaces::is_on_another;
@@ -110,7 +110,7 @@ fn answer_host(
         }
     }
     if is_claimed {
-        return Some(omit(answer, Discard::AdoptionPending));
+        return Some(await_decision(answer));
     }
     if answer.entries.is_empty() {
         return discard.map(|reason| omit(answer, reason));

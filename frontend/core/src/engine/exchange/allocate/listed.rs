@@ -16,7 +16,7 @@ use super::fixed::is_up_to_date;
 use super::plan::IaAnswer;
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::message::listed_prefixes;
-use crate::engine::leases::{IaRef, KnownLease, Leases, Owner};
+use crate::engine::leases::{IaRef, KnownLease, Leases, Owner, ReplyEffects};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{BindingKey, Prefix};
@@ -211,12 +211,13 @@ fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, pre
 pub(super) fn extend_recorded(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: IaRef<'_>,
     known: &[KnownLease],
     prefix: Prefix,
     answer: &mut IaAnswer,
 ) -> ListedLease {
-    if extend_held(cx, leases, ia, prefix, answer) {
+    if extend_held(cx, leases, effects, ia, prefix, answer) {
         return ListedLease::Recorded;
     }
     let record = known.iter().find(|record| record.prefix == prefix);

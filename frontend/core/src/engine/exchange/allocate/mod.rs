@@ -12,6 +12,7 @@ mod foreign;
 mod interfaces;
 mod listed;
 pub(super) mod names;
+pub(super) mod outcome;
 pub(super) mod plan;
 mod previous;
 mod rebind;
@@ -22,28 +23,43 @@ mod request;
 mod solicit;
 
 use crate::codec::{Discard, MessageKind};
-use crate::engine::leases::Leases;
+use crate::engine::leases::{Leases, ReplyEffects};
 use context::Context;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::{BindingKey, PoolId};
+use outcome::{Outcome, Wait};
 use plan::Plan;
 use smallvec::SmallVec;
 
-/// Dispatches on the message type.
-pub(super) fn plan_response(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
-    match cx.message.kind {
-        MessageKind::Solicit => solicit::answer(cx, leases),
-        MessageKind::Request => request::answer(cx, leases),
-        MessageKind::Renew => renew::answer(cx, leases),
-        MessageKind::Rebind => rebind::answer(cx, leases),
-        MessageKind::Release => release::answer(cx, leases),
-        MessageKind::Decline => decline::answer(cx, leases),
-        MessageKind::Confirm => confirm::answer(cx),
+/// Dispatches on the message type. `effects` is shared by all relationships that are tried for the message.
+pub(super) fn plan_response(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+) -> Outcome<Plan> {
+    let outcome = match cx.message.kind {
+        MessageKind::Solicit => solicit::answer(cx, leases, effects),
+        MessageKind::Request => request::answer(cx, leases, effects),
+        MessageKind::Renew => renew::answer(cx, leases, effects),
+        MessageKind::Rebind => rebind::answer(cx, leases, effects),
+        MessageKind::Release => release::answer(cx, leases).into(),
+        MessageKind::Decline => decline::answer(cx, leases).into(),
+        MessageKind::Confirm => confirm::answer(cx).into(),
         // The reply contains only the requested options, so it is sent even after autonomy has ended (SV-351,
         // FO-911).
-        MessageKind::InformationRequest => Ok(Plan::reply()),
-        MessageKind::AddrRegInform => register::answer(cx, leases),
+        MessageKind::InformationRequest => Outcome::Reply(Plan::reply()),
+        MessageKind::AddrRegInform => register::answer(cx, leases).into(),
+    };
+    // If one IA awaits a range, the whole message does, whatever was planned for the others.
+    if let Some(pools) = effects.awaited_ranges() {
+        return Outcome::Wait(Wait::Range(pools));
     }
+    // The store may be back before the client retransmits.
+    if matches!(outcome, Outcome::Discard(Discard::UnrecordedLease)) && !leases.session().is_replay_complete()
+    {
+        return Outcome::Wait(Wait::Replay);
+    }
+    outcome
 }
 
 /// The distinct pools, in no particular order, whose options apply to the client (OP-05).

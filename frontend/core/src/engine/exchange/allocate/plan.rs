@@ -3,6 +3,7 @@
 //! Also implements the rules that span all IAs: when to send no response, and using the same T1 and T2 throughout
 //! (SV-207). A plan does not allocate for up to two IAs of two leases each, which covers most clients.
 
+use super::outcome::{Outcome, Wait};
 use crate::codec::wire::{msg, status};
 use crate::codec::{Discard, Ia, IaKind, Timers};
 use crate::engine::leases::NoLease;
@@ -85,6 +86,8 @@ pub(crate) enum IaOutcome {
     Listed,
     /// No lease is available now, but the pools are not known to be exhausted.
     Unavailable,
+    /// A claim to one of its leases is pending (R7).
+    AwaitingDecision,
     /// This server must not answer for the IA. The reason is used if the whole message is discarded.
     Omitted(Discard),
 }
@@ -208,11 +211,21 @@ impl Plan {
         !self.ias.is_empty() && !self.ias.iter().any(IaAnswer::has_live)
     }
 
-    /// Fails if any IA is waiting for the store. The whole message must wait, because the client would treat a
+    /// Whether a claim is pending for any IA. The whole message must then wait, because the client would treat a
     /// missing IA as refused.
-    pub(super) fn wait_for_store(&self) -> Result<(), Discard> {
-        let waits = self.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::AdoptionPending));
-        if waits { Err(Discard::AdoptionPending) } else { Ok(()) }
+    pub(super) fn awaits_decision(&self) -> bool {
+        self.ias.iter().any(|ia| ia.outcome == IaOutcome::AwaitingDecision)
+    }
+
+    /// Settles the plan, unless it must wait for a decision.
+    pub(super) fn into_outcome(mut self) -> Outcome<Self> {
+        if self.awaits_decision() {
+            return Outcome::Wait(Wait::Decision);
+        }
+        match self.settle() {
+            Ok(()) => Outcome::Reply(self),
+            Err(reason) => Outcome::Discard(reason),
+        }
     }
 
     /// Omits the second half of the withdrawn and orphaned leases, and any IA that is then empty. Returns false if
@@ -237,7 +250,7 @@ impl Plan {
     /// - An IA that cannot get a lease now is refused if the client gets something else.
     /// - If the client would get nothing else, the message is discarded.
     /// - IAs for which this server must not answer are removed.
-    pub(super) fn settle(&mut self) -> Result<(), Discard> {
+    fn settle(&mut self) -> Result<(), Discard> {
         // Most answers have one lease for each IA.
         if self
             .ias
@@ -251,22 +264,21 @@ impl Plan {
             match ia.outcome {
                 IaOutcome::Listed => !ia.entries.is_empty() || ia.status == Some(Status::NOT_ON_LINK),
                 IaOutcome::Unavailable => withdraws,
-                IaOutcome::Omitted(_) => false,
+                IaOutcome::AwaitingDecision | IaOutcome::Omitted(_) => false,
             }
         };
         if self.ias.iter().any(|ia| ia.outcome == IaOutcome::Unavailable) && !self.ias.iter().any(has_content)
         {
             return Err(Discard::RangesDry);
         }
-        let mut reasons = self.ias.iter().filter_map(|ia| match ia.outcome {
+        let omitted = self.ias.iter().find_map(|ia| match ia.outcome {
             IaOutcome::Omitted(reason) => Some(reason),
             _ => None,
         });
-        // A pending adoption takes priority over the reasons of other IAs.
-        let pending = reasons.clone().find(|reason| *reason == Discard::AdoptionPending);
-        let omitted = pending.or_else(|| reasons.next());
         self.ias.retain(|ia| !matches!(ia.outcome, IaOutcome::Omitted(_)));
-        if let (true, Some(reason)) = (self.ias.is_empty(), omitted) {
+        if self.ias.is_empty()
+            && let Some(reason) = omitted
+        {
             return Err(reason);
         }
         self.ias.iter_mut().for_each(IaAnswer::normalise);

@@ -14,7 +14,7 @@ use super::assignment::{Hints, adopt, extend_held};
 use super::context::Context;
 use super::plan::IaAnswer;
 use crate::codec::Ia;
-use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, Owner};
+use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, Owner, ReplyEffects};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::Prefix;
@@ -83,12 +83,13 @@ pub(super) fn offer(
 pub(super) fn regain(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: &Ia<'_>,
     prefix: Prefix,
     answer: &mut IaAnswer,
 ) -> bool {
     let ia_ref = cx.ia_ref(ia);
-    if extend_held(cx, leases, ia_ref, prefix, answer) {
+    if extend_held(cx, leases, effects, ia_ref, prefix, answer) {
         return false;
     }
     // The approver changes when the lease is freed or its range is returned, so a refusal is not final while the message

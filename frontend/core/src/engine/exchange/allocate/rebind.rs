@@ -9,15 +9,21 @@
 
 use super::context::Context;
 use super::foreign::lists_foreign_lease;
+use super::outcome::Outcome;
 use super::plan::Plan;
 use super::renew::{NotFound, RenewPolicy, WhenUnknown, extend_all};
 use crate::codec::Discard;
-use crate::engine::leases::Leases;
+use crate::engine::leases::{Leases, ReplyEffects};
 
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
-    let mut plan = extend_all(cx, leases, policy(cx, leases))?;
-    plan.settle()?;
-    if plan.ias.is_empty() { Err(Discard::NothingToSay) } else { Ok(plan) }
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
+    let plan = match extend_all(cx, leases, effects, policy(cx, leases)) {
+        Outcome::Reply(plan) => plan,
+        other => return other,
+    };
+    match plan.into_outcome() {
+        Outcome::Reply(plan) if plan.ias.is_empty() => Outcome::Discard(Discard::NothingToSay),
+        other => other,
+    }
 }
 
 fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {

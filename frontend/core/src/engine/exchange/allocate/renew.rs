@@ -8,44 +8,48 @@
 //! (PD-06, RFC 8168 §3.5).
 
 use super::assignment::{
-    Hints, adopt, count_unusable, extend_held, extended, held, is_held, known_leases, omit, refuse,
-    search_once,
+    Hints, adopt, await_decision, count_unusable, extend_held, extended, held, is_held, known_leases, omit,
+    refuse, search_once,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
 use super::listed::{ListedLease, classify, extend_recorded};
+use super::outcome::{Outcome, Wait};
 use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
 use super::previous;
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
-use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease};
+use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease, ReplyEffects};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 
 /// Plans the Reply to a Renew, which may create bindings (SV-334, SV-335).
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
     let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdraw };
-    let mut plan = extend_all(cx, leases, policy)?;
+    let plan = match extend_all(cx, leases, effects, policy) {
+        Outcome::Reply(plan) => plan,
+        other => return other,
+    };
     // If one IA is deferred to the partner, defer all: any Reply would stop the client from retransmitting.
     if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::NotOurs)) {
-        return Err(Discard::NotOurs);
+        return Outcome::Discard(Discard::NotOurs);
     }
-    plan.settle()?;
-    Ok(plan)
+    plan.into_outcome()
 }
 
-/// Processes all IAs of a Renew or Rebind. The caller must settle the plan.
+/// Processes all IAs of a Renew or Rebind. The caller must settle the plan with [`Plan::into_outcome`].
 ///
-/// Fails if a claim is pending for any IA. The whole message waits, because many clients treat an IA missing from a
-/// Reply as refused.
+/// If a claim is pending for any IA, the whole message waits, because many clients treat an IA missing from a Reply as
+/// refused.
 pub(super) fn extend_all(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     policy: RenewPolicy,
-) -> Result<Plan, Discard> {
+) -> Outcome<Plan> {
     let mut plan = Plan::reply();
     let of_others = listed_leases_of_others(cx, leases);
     // A held message may be older than the client's leases.
@@ -56,11 +60,15 @@ pub(super) fn extend_all(
             leases.release_withdrawn(cx.now, cx.ia_ref(ia), is_listed);
         }
     }
-    plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
-    plan.wait_for_store()?;
+    plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, effects, ia, policy)));
+    if plan.awaits_decision() {
+        return Outcome::Wait(Wait::Decision);
+    }
     // dhcpcd accepts the first Reply and drops any IA that is missing from it.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease)) {
-        defer_first_copy(cx)?;
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease))
+        && let Err(reason) = defer_first_copy(cx)
+    {
+        return Outcome::Discard(reason);
     }
     plan.withdraw_expiring();
     plan.renew_soon = fixed::awaits_prefix(cx, leases, &plan);
@@ -73,7 +81,7 @@ pub(super) fn extend_all(
             }
         }
     }
-    Ok(plan)
+    Outcome::Reply(plan)
 }
 
 /// The listed leases that another client has taken over, if this one is identified by its line.
@@ -129,7 +137,13 @@ pub(super) enum WhenUnknown {
 }
 
 /// Extends, withdraws and assigns the leases of one IA.
-fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: RenewPolicy) -> IaAnswer {
+fn extend_ia(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+    ia: &Ia<'_>,
+    policy: RenewPolicy,
+) -> IaAnswer {
     if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Promise) {
         return answer;
     }
@@ -142,7 +156,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
         }
         known = known_leases(leases, ia_ref);
     }
-    if let Some(answer) = move_between_classes(cx, leases, ia, (&known, &listed)) {
+    if let Some(answer) = move_between_classes(cx, leases, effects, ia, (&known, &listed)) {
         return answer;
     }
     let mut answer = IaAnswer::new(ia);
@@ -154,7 +168,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
     for prefix in &listed {
         let mut verdict = classify(cx, leases, ia, &known, *prefix);
         if verdict == ListedLease::Recorded {
-            verdict = extend_recorded(cx, leases, ia_ref, &known, *prefix, &mut answer);
+            verdict = extend_recorded(cx, leases, effects, ia_ref, &known, *prefix, &mut answer);
         }
         match verdict {
             ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
@@ -191,7 +205,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
         // If the client also lists an unrecorded lease, check whether it was promised; otherwise the address may be
         // assigned to another client.
         if policy.not_found != NotFound::Defer && inquire(cx, leases, ia_ref, &inquirable, false) {
-            return omit(answer, Discard::AdoptionPending);
+            return await_decision(answer);
         }
         // The client has shown which leases it uses, so release the others (R9). A held message does not count: the
         // client may have obtained another lease since, which its next Renew will list.
@@ -204,22 +218,22 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
             // An IA with a recorded lease gets no new one.
             let may_assign = policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
             let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_assign) || is_adopted;
-            return omit(answer, if is_pending { Discard::AdoptionPending } else { reason });
+            return if is_pending { await_decision(answer) } else { omit(answer, reason) };
         }
         for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
-            extend_held(cx, leases, ia_ref, prefix, &mut answer);
+            extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
         }
         if !answer.has_live() {
             let may_regain = policy.when_unknown == WhenUnknown::Create && unclaimed.is_empty();
             if may_regain
                 && let Some(prefix) = previous::find(cx, leases, ia, &known)
-                && previous::regain(cx, leases, ia, prefix, &mut answer)
+                && previous::regain(cx, leases, effects, ia, prefix, &mut answer)
             {
-                return omit(answer, Discard::AdoptionPending);
+                return await_decision(answer);
             }
         }
         if !answer.has_live() {
-            create_binding(cx, leases, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
+            create_binding(cx, leases, effects, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
         }
         // A refusal would make the client drop a lease that may be valid.
         if has_unconfirmed && !answer.has_live() {
@@ -227,7 +241,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
         }
     }
     if let Some(old) = find_orphaned(leases, &answer) {
-        replace(cx, leases, ia, &known, old, &mut answer);
+        replace(cx, leases, effects, ia, &known, old, &mut answer);
         if answer.outcome == IaOutcome::Unavailable {
             return answer;
         }
@@ -261,6 +275,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
 fn move_between_classes(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: &Ia<'_>,
     (known, listed): (&[KnownLease], &Prefixes),
 ) -> Option<IaAnswer> {
@@ -281,14 +296,14 @@ fn move_between_classes(
     let mut answer = IaAnswer::new(ia);
     for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
         if !leases.table().is_orphaned(prefix) {
-            extend_held(cx, leases, ia_ref, prefix, &mut answer);
+            extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
         }
     }
     if !answer.has_extended() {
         let hints = Hints::replacing(cx, ia, old);
         let extra = cx.extra();
         let wanted = hints.to_request(cx, extra.as_ref(), disallowed.len());
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, cx.effects)).ok()?;
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects)).ok()?;
         answer.entries.push(extended(terms));
     } else if !cx.was_held
         && answer.entries.iter().any(|entry| entry.extended && listed.contains(&entry.prefix))
@@ -320,6 +335,7 @@ fn find_orphaned(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
 fn replace(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: &Ia<'_>,
     known: &[KnownLease],
     old: Prefix,
@@ -330,7 +346,7 @@ fn replace(
         if leases.table().is_orphaned(prefix) {
             orphans += 1;
         } else if !answer.entries.iter().any(|entry| entry.prefix == prefix) {
-            extend_held(cx, leases, cx.ia_ref(ia), prefix, answer);
+            extend_held(cx, leases, effects, cx.ia_ref(ia), prefix, answer);
         }
     }
     if answer.has_extended() {
@@ -339,7 +355,7 @@ fn replace(
     let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
     let wanted = hints.to_request(cx, extra.as_ref(), orphans);
-    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, cx.effects)) {
+    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)) {
         Ok(terms) => answer.entries.push(extended(terms)),
         Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
         // The client keeps the old lease until it expires.
@@ -386,6 +402,7 @@ fn inquire(
 fn create_binding(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
+    effects: &mut ReplyEffects,
     ia: &Ia<'_>,
     (known, unclaimed): (&[KnownLease], &[Prefix]),
     when_unknown: WhenUnknown,
@@ -396,7 +413,7 @@ fn create_binding(
             let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
             let extra = cx.extra();
             let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
-            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, cx.effects)) {
+            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)) {
                 Ok(terms) => answer.entries.push(extended(terms)),
                 Err(refusal) => refuse(answer, refusal),
             }

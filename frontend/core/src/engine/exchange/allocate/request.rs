@@ -5,44 +5,49 @@
 //! an IA_PD never does. If the requested lease belongs to another client, a different one is assigned (SV-315).
 
 use super::assignment::{
-    Hints, count_unusable, extend_held, extended, is_held, known_leases, omit, refuse, remaining_entry,
-    search_once,
+    Hints, await_decision, count_unusable, extend_held, extended, is_held, known_leases, refuse,
+    remaining_entry, search_once,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
+use super::outcome::{Outcome, Wait};
 use super::plan::{IaAnswer, LeaseEntry, Plan, Status};
 use super::previous;
-use crate::codec::{Discard, Ia, IaKind, MessageKind};
+use crate::codec::{Ia, IaKind, MessageKind};
 use crate::engine::exchange::message::{Prefixes, length_hint, listed_prefixes};
-use crate::engine::leases::{KnownLease, LeaseTerms, Leases, NoLease};
+use crate::engine::leases::{KnownLease, LeaseTerms, Leases, NoLease, ReplyEffects};
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 use std::ops::RangeInclusive;
 
 /// Plans the answer to a Request. Each IA is answered independently of the others (PD-12).
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
     let mut plan = Plan::reply();
     // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit forever.
     let is_request = cx.message.kind == MessageKind::Request;
     let is_off_link =
         |ia: &Ia<'_>| is_request && listed_prefixes(ia).any(|prefix| cx.is_off_link(ia.kind, prefix));
-    if cx.may_be_stale && cx.message.ias.iter().any(is_off_link) {
-        defer_first_copy(cx)?;
+    if cx.may_be_stale
+        && cx.message.ias.iter().any(is_off_link)
+        && let Err(reason) = defer_first_copy(cx)
+    {
+        return Outcome::Discard(reason);
     }
     // Wait before recording either lease of a router, so that the store gets them together.
     if cx.may_wait && cx.message.ias.len() == 2 {
         for ia in cx.message.ias.iter().filter(|ia| !is_off_link(ia)) {
-            prepare(cx, leases, ia);
+            prepare(cx, leases, effects, ia);
         }
-        if cx.effects.awaited_ranges() != [None; 2] {
-            return Err(Discard::RangePending);
+        if let Some(pools) = effects.awaited_ranges() {
+            return Outcome::Wait(Wait::Range(pools));
         }
     }
     for ia in &cx.message.ias {
         plan.ias.push(if is_off_link(ia) {
             IaAnswer::with_status(ia, Status::NOT_ON_LINK)
         } else {
-            fixed::answer(cx, leases, ia, AssignMode::Promise).unwrap_or_else(|| assign(cx, leases, ia))
+            fixed::answer(cx, leases, ia, AssignMode::Promise)
+                .unwrap_or_else(|| assign(cx, leases, effects, ia))
         });
     }
     for answer in &plan.ias {
@@ -50,24 +55,22 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             leases.mark_requested(entry.prefix);
         }
     }
-    plan.wait_for_store()?;
-    plan.settle()?;
-    Ok(plan)
+    plan.into_outcome()
 }
 
 /// Makes the message wait if an IA has no lease or reservation, and its new lease would need another range.
-fn prepare(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) {
+fn prepare(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects, ia: &Ia<'_>) {
     let has_reservation = cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.kind() == ia.kind));
     let existing = IaLeases::of(cx, leases, ia);
     if !has_reservation && existing.kept.is_empty() && existing.previous.is_none() {
         let (hints, extra) = (Hints::of(cx, leases, ia), cx.extra_if_bounded());
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
-        leases.prepare(cx.now, cx.ia_ref(ia), &wanted, cx.effects);
+        leases.prepare(cx.now, cx.ia_ref(ia), &wanted, effects);
     }
 }
 
 /// Extends an IA's existing leases (SV-314), or assigns a new one if it has none (SV-315).
-fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
+fn assign(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects, ia: &Ia<'_>) -> IaAnswer {
     let mut answer = IaAnswer::new(ia);
     let ia_ref = cx.ia_ref(ia);
     let existing = IaLeases::of(cx, leases, ia);
@@ -75,34 +78,33 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
         let extra = cx.extra();
         let hints = Hints::with_length(alternative.length, cx, leases, ia);
         let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
-        let is_available = || {
-            leases
-                .offer(cx.now, ia_ref, &wanted, cx.effects)
-                .is_ok_and(|offered| alternative.is_met_by(&offered))
-        };
-        if (alternative.only.is_none() || is_available())
-            && let Ok(terms) = leases.create(cx.now, ia_ref, &wanted, cx.effects)
-        {
+        if alternative.only.is_some() {
+            let offered = leases.offer(cx.now, ia_ref, &wanted, effects);
+            if !offered.is_ok_and(|offered| alternative.is_met_by(&offered)) {
+                continue;
+            }
+        }
+        if let Ok(terms) = leases.create(cx.now, ia_ref, &wanted, effects) {
             answer.entries.push(extended(terms));
             return answer;
         }
     }
     for prefix in &existing.kept {
-        extend_held(cx, leases, ia_ref, *prefix, &mut answer);
+        extend_held(cx, leases, effects, ia_ref, *prefix, &mut answer);
     }
     if answer.entries.is_empty()
         && let Some(prefix) = existing.previous
-        && previous::regain(cx, leases, ia, prefix, &mut answer)
+        && previous::regain(cx, leases, effects, ia, prefix, &mut answer)
     {
-        return omit(answer, Discard::AdoptionPending);
+        return await_decision(answer);
     }
     if answer.entries.is_empty() {
         let (hints, extra) = (Hints::of(cx, leases, ia).preferring(leases, existing.previous), cx.extra());
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, cx.effects));
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects));
         if terms.is_err() {
             for prefix in &existing.disallowed {
-                extend_held(cx, leases, ia_ref, *prefix, &mut answer);
+                extend_held(cx, leases, effects, ia_ref, *prefix, &mut answer);
             }
         }
         let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);

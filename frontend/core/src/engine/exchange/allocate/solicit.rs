@@ -9,21 +9,23 @@
 use super::assignment::{Hints, extended, remaining_entry, search_once};
 use super::context::Context;
 use super::fixed::{self, AssignMode};
+use super::outcome::Outcome;
 use super::plan::{IaAnswer, Plan};
 use super::previous;
 use super::request::{self, IaLeases};
-use crate::codec::{Discard, Ia};
+use crate::codec::Ia;
 use crate::engine::exchange::message::Prefixes;
-use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease};
+use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, ReplyEffects};
 use leasehold_proto::network::Answering;
 use leasehold_proto::types::Prefix;
-use std::cell::Cell;
 
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
     if cx.message.rapid_commit && cx.link.rapid_commit && may_rapid_commit(cx, leases) {
-        let mut plan = request::answer(cx, leases)?;
-        plan.rapid_commit = true;
-        return Ok(plan);
+        let mut outcome = request::answer(cx, leases, effects);
+        if let Outcome::Reply(plan) = &mut outcome {
+            plan.rapid_commit = true;
+        }
+        return outcome;
     }
     let mut plan = Plan::advertise();
     // The leases offered to earlier IAs of this message. No other IA may get them (SV-212). Offers are not recorded, so
@@ -35,25 +37,23 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
             plan.ias.push(answer);
             continue;
         }
-        let is_new = Cell::new(false);
+        let mut is_new = false;
         let answer = offer(cx, leases, ia, |wanted, scope| {
             let wanted = LeaseRequest {
                 limit_correction: LimitCorrection { unrecorded: new, ..wanted.limit_correction },
                 offered: &offered,
                 ..*wanted
             };
-            let search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted, cx.effects);
+            let mut search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted, effects);
             let terms = if scope == Scope::AllPools { search_once(cx, ia, search) } else { search() };
-            is_new.set(is_new.get() || terms.is_ok());
+            is_new |= terms.is_ok();
             terms
         });
-        new += u32::from(is_new.get());
+        new += u32::from(is_new);
         offered.extend(answer.entries.iter().map(|entry| entry.prefix));
         plan.ias.push(answer);
     }
-    plan.wait_for_store()?;
-    plan.settle()?;
-    Ok(plan)
+    plan.into_outcome()
 }
 
 /// Whether Rapid Commit is safe. While this frontend is disconnected, its partner answers the same clients, and each
@@ -69,7 +69,7 @@ fn offer(
     cx: &Context<'_, '_>,
     leases: &Leases,
     ia: &Ia<'_>,
-    offer: impl Fn(&LeaseRequest<'_>, Scope) -> Result<LeaseTerms, NoLease>,
+    mut offer: impl FnMut(&LeaseRequest<'_>, Scope) -> Result<LeaseTerms, NoLease>,
 ) -> IaAnswer {
     let mut answer = IaAnswer::new(ia);
     let ia_ref = cx.ia_ref(ia);

@@ -1,8 +1,9 @@
 //! The allocate and reply steps of a message: builds its [`Context`], plans the response, selects options and encodes it.
 //!
-//! The message is held instead if an adoption or inquiry must finish first (R7). A Reply that must wait for a commit
-//! is queued as pending.
+//! The message is held instead if planning says that it must [`Wait`]. A Reply that must wait for a commit is queued as
+//! pending.
 
+use super::trace_event::LeasesBefore;
 use super::trigger::{Disposition, Trigger};
 use super::{Handler, trace_event};
 use crate::codec::wire::opt;
@@ -11,6 +12,7 @@ use crate::engine::exchange::admit::classes::{
     Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of, value_of,
 };
 use crate::engine::exchange::allocate::context::Context;
+use crate::engine::exchange::allocate::outcome::{Outcome, Wait};
 use crate::engine::exchange::allocate::plan::{IaAnswer, Plan};
 use crate::engine::exchange::allocate::{names, plan_response, pools_with_leases};
 use crate::engine::exchange::config::options::OptionSet;
@@ -38,11 +40,10 @@ struct Inbound<'a, 'm> {
     temporary: &'a [TemporaryIa<'m>],
     trigger: Trigger<'a>,
     attempt: Attempt,
-    effects: &'a ReplyEffects,
 }
 
 impl<'e> Handler<'e> {
-    /// Answers a message, or holds it until its claims are decided.
+    /// Answers a message, or holds it until it can be answered.
     pub(super) fn answer(
         &mut self,
         claimed: Claim<'_>,
@@ -50,66 +51,28 @@ impl<'e> Handler<'e> {
         profile: &ClientProfile,
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
-        let Claim { at, key, went_unanswered, .. } = claimed;
-        let effects = ReplyEffects::default();
-        let mut outcome = self.reply(claimed, sender, profile, trigger, &effects);
-        let should_wait = match (outcome, sender.message.client_id) {
-            // Already held for this reason. The caller puts it back with its original arrival time, so that the total
-            // wait does not grow.
-            (Err(Discard::AdoptionPending), _) if trigger == Trigger::RetryClaims => true,
-            (Err(Discard::UnrecordedLease), _) if trigger == Trigger::RetryClaims => {
-                !self.leases.session().is_replay_complete()
+        let Claim { at, went_unanswered, .. } = claimed;
+        let mut outcome = self.reply(claimed, sender, profile, trigger);
+        if let Outcome::Wait(wait) = outcome {
+            if self.hold_for(wait, claimed, sender, trigger) {
+                return Ok(match wait {
+                    Wait::Range(pools) => Disposition::AwaitingRange(pools),
+                    Wait::Decision | Wait::Replay => Disposition::MessageHeld,
+                });
             }
-            (Err(Discard::RangePending), _) if matches!(trigger, Trigger::RangeGranted { .. }) => true,
-            (Err(Discard::AdoptionPending), Some(duid)) => {
-                let client = self.leases.records().client_hash(at.link_id(), duid);
-                let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
-                if is_held {
-                    self.trace.update(|event| trace_event::claims(event, self.leases, at.link_id(), duid));
-                }
-                is_held
-            }
-            // The store may be back before the client retransmits.
-            (Err(Discard::UnrecordedLease), Some(duid))
-                if matches!(
-                    trigger,
-                    Trigger::Arrived
-                        | Trigger::Deferred { deferral: Deferral { hold: Hold::CatchUp, .. }, .. }
-                ) && !self.leases.session().is_replay_complete() =>
-            {
-                let client = self.leases.records().client_hash(at.link_id(), duid);
-                self.hold(key, WaitReason::Decision(client), sender.packet)
-            }
-            (Err(Discard::RangePending), _) => {
-                let pools = effects.awaited_ranges();
-                self.hold(key, WaitReason::Range { pools, is_decided: trigger.is_decided() }, sender.packet)
-            }
-            _ => false,
+            // If the message cannot be held, answer it with what is known now.
+            let timed_out = match wait {
+                Wait::Range(_) => Trigger::RangeTimeout { is_decided: true },
+                Wait::Decision => Trigger::Undecided,
+                Wait::Replay => return Err(wait.discard_reason()),
+            };
+            outcome = self.reply(claimed, sender, profile, timed_out);
+        }
+        let handled = match outcome {
+            Outcome::Reply(handled) => handled,
+            Outcome::Wait(wait) => return Err(wait.discard_reason()),
+            Outcome::Discard(reason) => return Err(reason),
         };
-        if should_wait {
-            return Ok(match outcome {
-                Err(Discard::RangePending) => Disposition::AwaitingRange(effects.awaited_ranges()),
-                _ => Disposition::MessageHeld,
-            });
-        }
-        // If the message cannot be held, answer it with what is known now.
-        let effects = ReplyEffects::default();
-        match outcome {
-            Err(Discard::AdoptionPending) => {
-                outcome = self.reply(claimed, sender, profile, Trigger::Undecided, &effects);
-            }
-            Err(Discard::RangePending) => {
-                outcome = self.reply(
-                    claimed,
-                    sender,
-                    profile,
-                    Trigger::RangeTimeout { is_decided: true },
-                    &effects,
-                );
-            }
-            _ => {}
-        }
-        let handled = outcome?;
         // Count only messages that this frontend could answer; otherwise the partner may have had a good reason for
         // its silence. Refusals do not count, because a refused client retries whether or not it was answered.
         if went_unanswered && !matches!(handled, Disposition::Answered { refuses: true, .. }) {
@@ -118,38 +81,83 @@ impl<'e> Handler<'e> {
         Ok(handled)
     }
 
-    /// Plans and encodes the reply, and queues it if it must wait for a commit.
+    /// Holds a message, if possible. Returns whether it is held.
+    fn hold_for(
+        &mut self,
+        wait: Wait,
+        Claim { at, key, .. }: Claim<'_>,
+        sender: Sender<'_, '_>,
+        trigger: Trigger<'_>,
+    ) -> bool {
+        match (wait, trigger) {
+            // Already held for this reason. The caller puts it back with its original arrival time, so that the total
+            // wait does not grow.
+            (Wait::Range(_), Trigger::RangeGranted { .. })
+            | (Wait::Decision | Wait::Replay, Trigger::RetryClaims) => true,
+            (Wait::Range(pools), _) => {
+                self.hold(key, WaitReason::Range { pools, is_decided: trigger.is_decided() }, sender.packet)
+            }
+            (Wait::Decision, _) => {
+                let Some(duid) = sender.message.client_id else { return false };
+                let client = self.leases.records().client_hash(at.link_id(), duid);
+                let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
+                if is_held {
+                    self.trace.update(|event| trace_event::claims(event, self.leases, at.link_id(), duid));
+                }
+                is_held
+            }
+            (
+                Wait::Replay,
+                Trigger::Arrived | Trigger::Deferred { deferral: Deferral { hold: Hold::CatchUp, .. }, .. },
+            ) => {
+                let Some(duid) = sender.message.client_id else { return false };
+                let client = self.leases.records().client_hash(at.link_id(), duid);
+                self.hold(key, WaitReason::Decision(client), sender.packet)
+            }
+            // It has waited for something else already.
+            (Wait::Replay, _) => false,
+        }
+    }
+
+    /// Plans the response, and sends it if there is one.
     fn reply(
         &mut self,
-        Claim { at, cause, attempt, .. }: Claim<'_>,
+        claimed: Claim<'_>,
         sender: Sender<'_, '_>,
         profile: &ClientProfile,
         trigger: Trigger<'_>,
-        effects: &ReplyEffects,
-    ) -> Result<Disposition, Discard> {
+    ) -> Outcome<Disposition> {
+        let Claim { at, attempt, .. } = claimed;
         let Sender { message, relay, packet } = sender;
         let obeys_rfc_8415 = at.topology.network().legacy;
-        let temporary = if obeys_rfc_8415 { legacy::temporary_ias(message)? } else { SmallVec::new() };
-        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, attempt, effects };
+        let temporary = if obeys_rfc_8415 {
+            match legacy::temporary_ias(message) {
+                Ok(temporary) => temporary,
+                Err(reason) => return Outcome::Discard(reason),
+            }
+        } else {
+            SmallVec::new()
+        };
+        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, attempt };
         let mut cx = self.context(at, inbound);
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
         if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
-            return Err(Discard::ReplyTooLong);
+            return Outcome::Discard(Discard::ReplyTooLong);
         }
         let before = self.trace.event().is_some().then(|| trace_event::before(&cx, self.leases));
-        let planned = plan_response(&cx, self.leases);
-        if effects.awaited_ranges() != [None; 2] {
-            return Err(Discard::RangePending);
-        }
-        let mut plan = match planned {
-            Ok(plan) => plan,
+        let mut effects = ReplyEffects::default();
+        let mut plan = match plan_response(&cx, self.leases, &mut effects) {
+            Outcome::Reply(plan) => plan,
+            Outcome::Wait(wait) => return Outcome::Wait(wait),
             // A message with only IA_TAs is answered even if the reply has no other content.
-            Err(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => Plan::reply(),
-            Err(reason) => return Err(reason),
+            Outcome::Discard(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => {
+                Plan::reply()
+            }
+            Outcome::Discard(reason) => return Outcome::Discard(reason),
         };
         // A client that receives NoPrefixAvail may not ask again for minutes, but it retransmits within seconds.
         if plan.retry_soon && effects.is_grant_pending() {
-            return Err(Discard::RangesDry);
+            return Outcome::Discard(Discard::RangesDry);
         }
         let is_partial = plan.retry_soon || effects.has_skipped_pool();
         if is_partial && !plan.assigns_nothing() {
@@ -162,18 +170,24 @@ impl<'e> Handler<'e> {
                 cx.client_hash,
                 message,
             ) {
-                return Err(Discard::RangesDry);
+                return Outcome::Discard(Discard::RangesDry);
             }
         }
         // Plan and context are large. They are replaced only for the rare client that another relationship serves.
         if message.kind == MessageKind::Solicit
             && (plan.assigns_nothing() || may_change_server(&cx, self.leases, &plan))
         {
-            if let Some((others_plan, others_cx)) = self.try_other_servers(at, inbound, served_ias(&plan))? {
-                plan = others_plan;
-                cx = others_cx;
-            } else if !cx.is_retransmission && may_be_served_elsewhere(at, inbound) {
-                return Err(Discard::NotOurs);
+            match self.try_other_servers(at, inbound, served_ias(&plan), &mut effects) {
+                Outcome::Reply(Some((others_plan, others_cx))) => {
+                    plan = others_plan;
+                    cx = others_cx;
+                }
+                Outcome::Reply(None) if !cx.is_retransmission && may_be_served_elsewhere(at, inbound) => {
+                    return Outcome::Discard(Discard::NotOurs);
+                }
+                Outcome::Reply(None) => {}
+                Outcome::Wait(wait) => return Outcome::Wait(wait),
+                Outcome::Discard(reason) => return Outcome::Discard(reason),
             }
         }
         if plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::TooMany))
@@ -181,38 +195,53 @@ impl<'e> Handler<'e> {
         {
             self.leases.record_refusal(cx.ia_ref(ia));
         }
+        self.send_reply(claimed, profile, &mut cx, &mut plan, &effects, before).into()
+    }
+
+    /// Chooses the name and the options, and encodes the reply. Queues it if it must wait for a commit.
+    fn send_reply(
+        &mut self,
+        Claim { at, cause, .. }: Claim<'_>,
+        profile: &ClientProfile,
+        cx: &mut Context<'_, '_>,
+        plan: &mut Plan,
+        effects: &ReplyEffects,
+        before: Option<LeasesBefore>,
+    ) -> Result<Disposition, Discard> {
+        let sender = cx.sender();
+        let Sender { message, relay, packet } = sender;
         let late_classes =
-            at.topology.classes.needs_pools.then(|| self.classes_by_pools(&cx, &plan, sender, profile));
+            at.topology.classes.needs_pools.then(|| self.classes_by_pools(cx, plan, sender, profile));
         let classes = late_classes.as_ref().unwrap_or(&profile.classes);
         cx.preference = preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
-        if names::is_applicable(&cx) {
+        if names::is_applicable(cx) {
             let (network, interfaces) = (at.topology.network(), self.local.interfaces());
             let environment =
                 Environment { network, interfaces, link: cx.link, host: cx.host, listed: &[], leased: None };
-            cx.name = names::choose(&cx, &plan, name_by_rule(sender, &environment, classes).as_deref())
-                .map(Box::new);
-            names::record_name(&cx, self.leases, &plan);
+            cx.name =
+                names::choose(cx, plan, name_by_rule(sender, &environment, classes).as_deref()).map(Box::new);
+            names::record_name(cx, self.leases, plan);
         }
-        let pools = || pools_with_leases(&cx, self.leases, &plan);
+        let pools = || pools_with_leases(cx, self.leases, plan);
         let host_options = cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty());
         let host_options = host_options.map(|own| OptionSet::new(own, at.topology.network()));
         let computed;
         let mut options = at.topology.options.of(at.link, classes, host_options.as_ref(), pools);
         if options.iter().any(|set| set.has_computed()) {
-            computed = self.compute_options(&cx, &plan, classes, &options);
+            computed = self.compute_options(cx, plan, classes, &options);
             options = computed.iter().collect();
         }
         let out = self.replies.begin();
-        let written = encode::write_truncated(&mut plan, &cx, &options, out);
+        let written = encode::write_truncated(plan, cx, &options, out);
         let omitted = written.map_err(|_| Discard::ReplyTooLong)?;
         self.counters.options_omitted += omitted.len() as u64;
         if let Some(before) = before {
             let written = (out.as_slice(), omitted.as_slice());
-            self.trace.update(|event| trace_event::answer(event, &before, &plan, &cx, self.leases, written));
+            self.trace.update(|event| trace_event::answer(event, &before, plan, cx, self.leases, written));
         }
         let to = encode::reply_to(packet, relay);
         if let Some(wait) = effects.commit_wait() {
-            let mut meta = ReplyMeta::new(self.now, to, wait, &plan, cx.duid, cause);
+            let mut meta = ReplyMeta::new(self.now, to, wait, plan, cx.duid, cause);
             meta.traced = self.trace.mark();
             if self.exchange.pending.push(out, meta) {
                 self.counters.commit_waits += 1;
@@ -273,14 +302,16 @@ impl<'e> Handler<'e> {
     /// Tries this frontend's other relationships on the link when the first has too few leases. Returns the plan that
     /// serves the most IAs, if that exceeds `most`.
     ///
-    /// Fails if no lease is available now, but one of the relationships may have one soon.
+    /// The message waits if one of them awaits a range. It is discarded if no lease is available now, but one of them may
+    /// have one soon.
     #[cold]
     fn try_other_servers<'a, 'm>(
         &mut self,
         at: LinkAndServer<'a>,
         inbound: Inbound<'a, 'm>,
         mut most: usize,
-    ) -> Result<Option<(Plan, Context<'a, 'm>)>, Discard>
+        effects: &mut ReplyEffects,
+    ) -> Outcome<Option<(Plan, Context<'a, 'm>)>>
     where
         'e: 'a,
     {
@@ -288,12 +319,8 @@ impl<'e> Handler<'e> {
         for server in other_servers(at.topology, at.link, at.server) {
             let other = LinkAndServer { server, ..at };
             let cx = self.context(other, inbound);
-            let planned = plan_response(&cx, self.leases);
-            if cx.effects.awaited_ranges() != [None; 2] {
-                return Err(Discard::RangePending);
-            }
-            match planned {
-                Ok(plan) if served_ias(&plan) > most => {
+            match plan_response(&cx, self.leases, effects) {
+                Outcome::Reply(plan) if served_ias(&plan) > most => {
                     let name = &other.relationship().name;
                     self.trace.note(|| {
                         format!(
@@ -304,14 +331,16 @@ impl<'e> Handler<'e> {
                     self.trace.update(|event| trace_event::server(event, other.relationship()));
                     most = served_ias(&plan);
                     if !may_change_server(&cx, self.leases, &plan) {
-                        return Ok(Some((plan, cx)));
+                        return Outcome::Reply(Some((plan, cx)));
                     }
                     best = Some((plan, cx));
                 }
-                outcome => may_have_soon |= matches!(outcome, Err(Discard::RangesDry)),
+                Outcome::Wait(Wait::Range(pools)) => return Outcome::Wait(Wait::Range(pools)),
+                Outcome::Discard(Discard::RangesDry) => may_have_soon = true,
+                Outcome::Reply(_) | Outcome::Wait(_) | Outcome::Discard(_) => {}
             }
         }
-        if may_have_soon && most == 0 { Err(Discard::RangesDry) } else { Ok(best) }
+        if may_have_soon && most == 0 { Outcome::Discard(Discard::RangesDry) } else { Outcome::Reply(best) }
     }
 
     #[inline]
@@ -319,14 +348,8 @@ impl<'e> Handler<'e> {
     where
         'e: 'a,
     {
-        let Inbound {
-            sender: Sender { message, relay, packet },
-            profile,
-            temporary,
-            trigger,
-            attempt,
-            effects,
-        } = inbound;
+        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger, attempt } =
+            inbound;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -363,7 +386,6 @@ impl<'e> Handler<'e> {
             extra: OnceCell::new(),
             extra_with_key: OnceCell::new(),
             lists_own_lease: OnceCell::new(),
-            effects,
             may_wait: !matches!(trigger, Trigger::RangeTimeout { .. } | Trigger::Undecided),
             claims_left: Cell::new((!trigger.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
             refusals: Default::default(),

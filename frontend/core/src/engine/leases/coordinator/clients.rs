@@ -48,7 +48,7 @@ impl Leases {
         now: LocalTime,
         ia: IaRef<'_>,
         wanted: &LeaseRequest<'_>,
-        effects: &ReplyEffects,
+        effects: &mut ReplyEffects,
     ) -> Result<LeaseTerms, NoLease> {
         let extension = |prefix| self.extension(now, ia, prefix, wanted.lifetimes);
         let held = wanted.hint.and_then(|prefix| Some((prefix, extension(prefix)?)));
@@ -57,7 +57,7 @@ impl Leases {
         {
             return Ok(lease_terms(prefix, &promise));
         }
-        let new = self.allocator(effects).new_lease(now, ia, wanted)?;
+        let new = self.allocator().new_lease(now, ia, wanted, effects)?;
         // Usually the range is synced before the client's Request arrives.
         if let Some(pool) = self.table.network().pool(new.pool)
             && let Some(range) = pool.range_of(new.prefix)
@@ -82,9 +82,9 @@ impl Leases {
         now: LocalTime,
         ia: IaRef<'_>,
         wanted: &LeaseRequest<'_>,
-        effects: &ReplyEffects,
+        effects: &mut ReplyEffects,
     ) -> Result<LeaseTerms, NoLease> {
-        let NewLease { pool, prefix, promise } = self.allocator(effects).new_lease(now, ia, wanted)?;
+        let NewLease { pool, prefix, promise } = self.allocator().new_lease(now, ia, wanted, effects)?;
         let config = self.table.network().pool(pool).ok_or(NoLease::Unavailable)?;
         let range = config.range_of(prefix).ok_or(NoLease::Unavailable)?;
         // R12: after a power cut, the store reopens the ranges outside the working set.
@@ -116,9 +116,9 @@ impl Leases {
         now: LocalTime,
         ia: IaRef<'_>,
         wanted: &LeaseRequest<'_>,
-        effects: &ReplyEffects,
+        effects: &mut ReplyEffects,
     ) {
-        if let Ok(new) = self.allocator(effects).new_lease(now, ia, wanted)
+        if let Ok(new) = self.allocator().new_lease(now, ia, wanted, effects)
             && let Some(pool) = self.table.network().pool(new.pool)
             && let Some(range) = pool.range_of(new.prefix)
             && self.working_ranges.get_mut().include(now, pool, range.index) == RangeUse::Soon
@@ -127,12 +127,11 @@ impl Leases {
         }
     }
 
-    fn allocator<'a>(&'a self, effects: &'a ReplyEffects) -> Allocator<'a> {
+    fn allocator(&self) -> Allocator<'_> {
         Allocator {
             session: &self.session,
             table: &self.table,
             working_ranges: &self.working_ranges,
-            effects,
             knows_reservations: self.fixed.allows_new_leases(),
             is_handing_over: self.handover.is_pending(),
         }
@@ -161,7 +160,7 @@ impl Leases {
         prefix: Prefix,
         lifetimes: LifetimeHint,
         extra: Option<LeaseExtra>,
-        effects: &ReplyEffects,
+        effects: &mut ReplyEffects,
     ) -> Option<LeaseTerms> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
         let contact = self.session.cluster_time_at_most(now)?;
@@ -313,7 +312,7 @@ impl Leases {
     }
 
     /// Makes the Reply wait for the commit of the queued update of record `at`.
-    fn add_commit_wait(&mut self, pool: PoolId, at: u32, effects: &ReplyEffects) {
+    fn add_commit_wait(&mut self, pool: PoolId, at: u32, effects: &mut ReplyEffects) {
         let wait_ms = self.table.network().pool(pool).map_or(0, |pool| pool.commit_wait_ms);
         let position = self.table.records().get(at).map_or(0, |record| record.dirty_at());
         self.table.dirty_mut().await_up_to(position);
@@ -382,7 +381,7 @@ impl Leases {
     pub(crate) fn is_kept(&self, now: LocalTime, prefix: Prefix) -> bool {
         let vacancy = self.table.records().vacancy(prefix);
         let pool = self.table.network().pool_of(prefix);
-        pool.is_some_and(|pool| self.allocator(&ReplyEffects::default()).has_affinity(now, pool, vacancy))
+        pool.is_some_and(|pool| self.allocator().has_affinity(now, pool, vacancy))
     }
 
     /// What the client would be promised after [`Leases::adopt`]. Sends no request.
@@ -448,11 +447,11 @@ impl Leases {
             let pools = [pool];
             let wanted = LeaseRequest { hint: Some(prefix), is_returning, ..LeaseRequest::of(&pools) };
             // The partner sends the Reply.
-            let effects = ReplyEffects::default();
+            let mut effects = ReplyEffects::default();
             let is_assignable =
-                self.offer(now, ia, &wanted, &effects).is_ok_and(|terms| terms.prefix == prefix);
+                self.offer(now, ia, &wanted, &mut effects).is_ok_and(|terms| terms.prefix == prefix);
             let is_unrecorded = self.table.records().find(prefix).is_none();
-            if is_assignable && self.create(now, ia, &wanted, &effects).is_ok() {
+            if is_assignable && self.create(now, ia, &wanted, &mut effects).is_ok() {
                 // The partner counts only the renewals that are denied (R11).
                 if is_unrecorded {
                     self.claims.unknown.record(now);

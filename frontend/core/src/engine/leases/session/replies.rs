@@ -36,7 +36,7 @@ impl Session {
     }
 
     /// Records that a Reply depends on this pool's autonomy.
-    pub(in crate::engine::leases) fn use_autonomy(&mut self, pool: &Pool, effects: &ReplyEffects) {
+    pub(in crate::engine::leases) fn use_autonomy(&mut self, pool: &Pool, effects: &mut ReplyEffects) {
         self.time.use_autonomy(pool, effects);
     }
 

@@ -115,7 +115,7 @@ impl SessionTime {
     }
 
     /// Records that a Reply in the current batch depends on this pool's autonomy.
-    pub(super) fn use_autonomy(&mut self, pool: &Pool, effects: &ReplyEffects) {
+    pub(super) fn use_autonomy(&mut self, pool: &Pool, effects: &mut ReplyEffects) {
         if let Some(deadline) = self.deadline(pool) {
             self.earliest_deadline_used = self.earliest_deadline_used.min(deadline);
             effects.add_deadline(deadline);

@@ -90,7 +90,12 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                 let key = binding(client, IaKind::Na);
                 let offered = fx
                     .leases
-                    .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+                    .offer(
+                        fx.now(),
+                        IaRef::of(&key),
+                        &LeaseRequest::of(&[POOL]),
+                        &mut ReplyEffects::default(),
+                    )
                     .ok();
                 let assigned = fx.create(client).ok();
                 assert_eq!(offered, assigned, "SV-303");

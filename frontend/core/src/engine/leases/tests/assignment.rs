@@ -18,7 +18,7 @@ fn r1_assigns_only_from_granted_ranges() {
         fx.now(),
         IaRef::of(&key),
         &LeaseRequest { hint: Some(address(16)), ..LeaseRequest::of(&[POOL]) },
-        &ReplyEffects::default(),
+        &mut ReplyEffects::default(),
     );
     assert_eq!(outside, Err(NoLease::Unavailable));
 }
@@ -120,7 +120,7 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
     let before = fx.leases.status(fx.now());
     let offer = fx
         .leases
-        .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+        .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &mut ReplyEffects::default())
         .unwrap();
     assert_eq!(fx.leases.status(fx.now()), before);
     assert!(!fx.leases.records().knows_client(LINK, key.duid.as_bytes()));
@@ -129,7 +129,7 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default()
+            &mut ReplyEffects::default()
         ),
         Ok(offer)
     );
@@ -141,7 +141,7 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!((again.prefix, again.valid), (offer.prefix, Lifetime::from_wire(2 * DAY_SECS)));
@@ -204,7 +204,7 @@ fn r2_new_assignment_starts_unacknowledged() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(prefix), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!((assigned.prefix, assigned.valid), (prefix, Lifetime::from_wire(3600)));
@@ -254,7 +254,7 @@ fn sec_02_a_client_holds_a_bounded_number_of_leases() {
     let mut fx = Fixture::ready();
     let assign = |fx: &mut Fixture, iaid| {
         let key = BindingKey { iaid: Iaid(iaid), ..binding(1, IaKind::Na) };
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &mut ReplyEffects::default())
     };
     for iaid in 0..8 {
         let prefix = assign(&mut fx, iaid).unwrap().prefix;
@@ -295,11 +295,21 @@ fn fo_101_other_relationships_pools_are_not_used() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[FOREIGN]), &ReplyEffects::default()),
+        fx.leases.create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[FOREIGN]),
+            &mut ReplyEffects::default()
+        ),
         Err(NoLease::NoPool)
     );
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default()),
+        fx.leases.create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[PREFIXES]),
+            &mut ReplyEffects::default()
+        ),
         Err(NoLease::NoPool)
     );
     assert!(fx.leases.own_network().pool_of(Prefix::address(bits("2001:db8:0:2::1"))).is_none());
@@ -333,7 +343,7 @@ fn extra_fields_are_sent_only_when_changed() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { extra: extra(1).as_ref(), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap()
         .prefix;
@@ -345,7 +355,7 @@ fn extra_fields_are_sent_only_when_changed() {
             prefix,
             LifetimeHint::default(),
             extra(1),
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, None);
@@ -356,7 +366,7 @@ fn extra_fields_are_sent_only_when_changed() {
             prefix,
             LifetimeHint::default(),
             extra(2),
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, extra(2));

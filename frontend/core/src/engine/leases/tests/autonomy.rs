@@ -6,7 +6,7 @@ use super::*;
 fn delegate(fx: &mut Fixture) -> Prefix {
     let key = binding(1, IaKind::Pd);
     fx.leases
-        .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+        .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
         .unwrap()
         .prefix
 }
@@ -55,14 +55,19 @@ fn r4_past_deadline_only_acknowledged_time_is_promised() {
     let key = binding(2, IaKind::Pd);
     assert!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
             .is_ok()
     );
     let before = fx.extend(1, prefix).unwrap();
     fx.ms += 3000;
     let key = binding(3, IaKind::Pd);
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default()),
+        fx.leases.create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[PREFIXES]),
+            &mut ReplyEffects::default()
+        ),
         Err(NoLease::Unavailable)
     );
     // Address pools have a day of autonomy.

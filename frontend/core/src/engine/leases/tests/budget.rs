@@ -64,7 +64,7 @@ fn fo_904_autonomy_counts_down_per_pool() {
     let key = binding(9, IaKind::Pd);
     assert!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
             .is_err()
     );
     let past = pool_budget(&fx, PREFIXES);

@@ -62,7 +62,7 @@ fn pool_with_a_waiting_client_overtakes_the_others() {
     assert!(fx.drain().is_empty(), "the other pools wait for the response");
     let (pools, client) = ([PoolId(4000)], binding(1, IaKind::Na));
     let wanted = LeaseRequest { may_wait: true, ..LeaseRequest::of(&pools) };
-    assert!(fx.leases.offer(fx.now(), IaRef::of(&client), &wanted, &ReplyEffects::default()).is_err());
+    assert!(fx.leases.offer(fx.now(), IaRef::of(&client), &wanted, &mut ReplyEffects::default()).is_err());
     let sent = fx.drain();
     let asked: Vec<PoolId> =
         sent.iter().flat_map(|batch| &batch.requests).map(|request| request.pool).collect();

@@ -29,8 +29,8 @@ fn class_lifetimes(preferred: u32, valid: u32) -> LifetimeHint {
 fn create(fx: &mut Fixture, client: u8, lifetimes: LifetimeHint) -> LeaseTerms {
     let key = binding(client, IaKind::Na);
     let wanted = LeaseRequest { lifetimes, ..LeaseRequest::of(&[POOL]) };
-    let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap();
-    let terms = fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap();
+    let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap();
+    let terms = fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap();
     assert_eq!(offered, terms, "SV-303");
     terms
 }
@@ -40,7 +40,7 @@ fn extend(fx: &mut Fixture, client: u8, prefix: Prefix, lifetimes: LifetimeHint)
     let offered = fx.leases.offer_extension(fx.now(), IaRef::of(&key), prefix, lifetimes).unwrap();
     let terms = fx
         .leases
-        .extend(fx.now(), IaRef::of(&key), prefix, lifetimes, None, &ReplyEffects::default())
+        .extend(fx.now(), IaRef::of(&key), prefix, lifetimes, None, &mut ReplyEffects::default())
         .unwrap();
     assert_eq!(offered, terms, "SV-303");
     (terms.preferred.to_wire(), terms.valid.to_wire())

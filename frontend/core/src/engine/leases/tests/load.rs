@@ -33,7 +33,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(address(15)), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!(last.prefix, address(15));
@@ -43,7 +43,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(address(3)), ..LeaseRequest::of(&[POOL]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_ne!(hinted.prefix, address(3));

@@ -212,7 +212,7 @@ fn reported_extra_fields_survive_older_store_record() {
             address(200),
             LifetimeHint::default(),
             extra(true),
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, extra(true));

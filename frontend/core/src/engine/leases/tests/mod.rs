@@ -355,7 +355,12 @@ impl Fixture {
 
     pub(super) fn create(&mut self, client: u8) -> Result<LeaseTerms, NoLease> {
         let key = binding(client, IaKind::Na);
-        self.leases.create(self.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+        self.leases.create(
+            self.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[POOL]),
+            &mut ReplyEffects::default(),
+        )
     }
 
     pub(super) fn extend(&mut self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
@@ -367,7 +372,7 @@ impl Fixture {
             prefix,
             LifetimeHint::default(),
             None,
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
     }
 

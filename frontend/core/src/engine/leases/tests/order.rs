@@ -13,7 +13,7 @@ fn order_an_ack_never_overtakes_an_update() {
             ..binding(1, IaKind::Na)
         };
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[LARGE]), &ReplyEffects::default())
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[LARGE]), &mut ReplyEffects::default())
             .unwrap();
     }
     let expired = fx.record(address(200), 9, LeaseState::Expired, ClusterTime::ZERO);

@@ -68,7 +68,7 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(zero), ..LeaseRequest::of(&[LARGE]) },
-            &ReplyEffects::default(),
+            &mut ReplyEffects::default(),
         )
         .unwrap();
     assert_ne!(assigned.prefix, zero);
@@ -87,7 +87,7 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
         let key = binding(client, IaKind::Na);
         let assigned = fx
             .leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)]), &ReplyEffects::default())
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)]), &mut ReplyEffects::default())
             .unwrap();
         assert_ne!(assigned.prefix, Prefix::address(bits("2001:db8:0:2::")));
     }
@@ -97,7 +97,7 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest::of(&[PoolId(9)]),
-            &ReplyEffects::default()
+            &mut ReplyEffects::default()
         ),
         Err(NoLease::Unavailable)
     );
@@ -115,7 +115,7 @@ fn sv_214_address_choice_is_keyed_and_stable_per_client() {
         fx.grant(LARGE, 0, true);
         let binding = binding(client, IaKind::Na);
         fx.leases
-            .offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE]), &ReplyEffects::default())
+            .offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE]), &mut ReplyEffects::default())
             .unwrap()
             .prefix
     };
@@ -266,7 +266,7 @@ fn sv_303_range_with_open_offer_is_not_returned() {
     let (key, hint) = (binding(1, IaKind::Na), address(0xf5));
     let wanted = LeaseRequest { hint: Some(hint), ..LeaseRequest::of(&[POOL]) };
     assert_eq!(
-        fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap().prefix,
+        fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap().prefix,
         hint
     );
     fx.ms += 1_000;
@@ -274,7 +274,7 @@ fn sv_303_range_with_open_offer_is_not_returned() {
     assert!(!returned.is_empty(), "others are idle");
     fx.answer_all();
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap().prefix,
+        fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap().prefix,
         hint
     );
 }

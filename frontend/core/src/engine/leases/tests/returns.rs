@@ -304,7 +304,7 @@ fn assign_then_shrink(fx: &mut Fixture, assigned: &str, last: &str) {
     let wanted = LeaseRequest { hint, ..LeaseRequest::of(&[POOL]) };
     assert_eq!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default())
+            .create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default())
             .map(|g| Some(g.prefix)),
         Ok(hint)
     );

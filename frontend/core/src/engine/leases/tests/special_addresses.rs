@@ -81,7 +81,7 @@ fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
             let wanted = LeaseRequest { hint: Some(anycast), ..LeaseRequest::of(&[POOL]) };
             assigned.push(
                 fx.leases
-                    .create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default())
+                    .create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default())
                     .unwrap()
                     .prefix,
             );
@@ -101,7 +101,14 @@ fn sv_213_existing_anycast_lease_is_kept_until_it_ends() {
     let key = binding(1, IaKind::Na);
     let extended = fx
         .leases
-        .extend(fx.now(), IaRef::of(&key), anycast, LifetimeHint::default(), None, &ReplyEffects::default())
+        .extend(
+            fx.now(),
+            IaRef::of(&key),
+            anycast,
+            LifetimeHint::default(),
+            None,
+            &mut ReplyEffects::default(),
+        )
         .expect("renewed");
     assert_eq!(extended.prefix, anycast);
     fx.settle();
