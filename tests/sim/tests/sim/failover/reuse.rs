@@ -42,19 +42,27 @@ fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_
 
 #[test]
 fn fo_704_declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promises() {
-    let mut pair = Pair::serving(network(1, 0), &BOTH);
-    Client::new(1).obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap();
-    pair.advance(secs(100));
-    pair.crash("fe-b");
-    let newest = pair.machine.newest_epoch();
-    pair.command(Command::DeclareDown { frontend: frontend("fe-b"), newest });
-    pair.advance(secs(60 + 30));
-    let mut two = Client::new(2);
-    let early = two.obtain(&mut pair, TIMEOUT).is_some();
-    if !early {
-        // The first client's lease was acknowledged for a longer time, and holds its address until then.
-        pair.advance(secs(1000));
-        assert!(two.obtain(&mut pair, TIMEOUT).is_some());
+    for is_declared in [false, true] {
+        let mut pair = Pair::serving(network(1, 0), &BOTH);
+        // fe-b owns the only address. It is free, so only the closed range keeps it from fe-a.
+        let mut one = Client::new(1);
+        let address = one.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
+        one.exchange_at(&mut pair, Some("fe-b"), msg::RELEASE, TIMEOUT).expect("released");
+        pair.advance(secs(5));
+        assert_eq!(pair.state(address), Some(LeaseState::Free));
+        pair.crash("fe-b");
+        let crashed = pair.now();
+        if is_declared {
+            let newest = pair.machine.newest_epoch();
+            pair.command(Command::DeclareDown { frontend: frontend("fe-b"), newest });
+        }
+        let mut two = Client::new(2);
+        assert_eq!(two.obtain(&mut pair, secs(40)), None, "an unreported lease may last for one MCLT");
+        // After MCLT (60 s) and the safety margin, but long before autonomy (300 s) would end.
+        pair.advance((crashed + secs(90)).saturating_since(pair.now()));
+        let obtained = two.obtain(&mut pair, TIMEOUT).and_then(|reply| reply.lease());
+        let expected = if is_declared { Some(address) } else { None };
+        assert_eq!(obtained, expected, "declared down: {is_declared}");
     }
 }
 
