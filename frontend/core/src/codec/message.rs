@@ -180,7 +180,7 @@ impl<'a> ClientMessage<'a> {
                 opt::IA_ADDR if kind == MessageKind::AddrRegInform => {
                     address_count += 1;
                     let registration = RegistrationOption::read(option.data, budget)?;
-                    message.registration = Some(registration).filter(|_| address_count == 1);
+                    message.registration = if address_count == 1 { Some(registration) } else { None };
                 }
                 code if is_singleton(code) => {
                     let bit = 1u128 << (code & 127);

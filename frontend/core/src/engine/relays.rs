@@ -93,8 +93,10 @@ impl IgnoredRelays {
     /// Records a datagram discarded because of its relay or link. `verdict` is the result of [`check`].
     #[cold]
     pub(super) fn record(&mut self, now: LocalTime, packet: &Packet<'_>, verdict: Result<(), RelayRefusal>) {
-        let is_relayed = packet.bytes.first() == Some(&msg::RELAY_FORWARD);
-        let Some(header) = RelayHeader::read(packet.bytes).filter(|_| is_relayed) else { return };
+        if packet.bytes.first() != Some(&msg::RELAY_FORWARD) {
+            return;
+        }
+        let Some(header) = RelayHeader::read(packet.bytes) else { return };
         // If the relay is not accepted, its link-address does not matter.
         let link_bits = if verdict.is_ok() { header.link_address.to_bits() } else { 0 };
         let key = (packet.interface_index, packet.source.to_bits(), link_bits);

@@ -54,7 +54,8 @@ pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<Unser
     let names = || network.links.iter().map(|link| link.name.as_str());
     let check = |interface: &Interface| {
         let link = interface.link.clone().filter(|link| network.link_named(link).is_none())?;
-        let suggestion = nearest(&link, names()).filter(|_| link != Interface::ANY_LINK).map(str::to_owned);
+        let suggestion =
+            if link == Interface::ANY_LINK { None } else { nearest(&link, names()).map(str::to_owned) };
         Some(UnservedInterface { interface: interface.name.clone(), link, suggestion })
     };
     interfaces.iter().filter_map(check).collect()

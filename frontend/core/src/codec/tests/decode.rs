@@ -328,9 +328,15 @@ fn validation_table_of_requirements_3_2() {
             for server_id in [None, Some(SERVER_DUID)] {
                 for with_ia in [false, true] {
                     let mut options = Vec::new();
-                    options.extend(client_id.then(|| tlv(opt::CLIENT_ID, CLIENT_DUID)));
-                    options.extend(server_id.map(|duid| tlv(opt::SERVER_ID, duid)));
-                    options.extend(with_ia.then(|| ia(IaKind::Pd, 1, &[])));
+                    if client_id {
+                        options.push(tlv(opt::CLIENT_ID, CLIENT_DUID));
+                    }
+                    if let Some(duid) = server_id {
+                        options.push(tlv(opt::SERVER_ID, duid));
+                    }
+                    if with_ia {
+                        options.push(ia(IaKind::Pd, 1, &[]));
+                    }
                     let bytes = message_of(kind.to_wire(), &options);
                     use MessageKind::*;
                     let expected = match (kind, client_id, server_id) {

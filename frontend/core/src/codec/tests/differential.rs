@@ -86,8 +86,12 @@ fn dhcproto_encode(content: &Content) -> Vec<u8> {
     options.extend_with(content.client_id.clone().map(DhcpOption::ClientId));
     options.extend_with(content.server_id.clone().map(DhcpOption::ServerId));
     options.extend_with(content.elapsed.map(DhcpOption::ElapsedTime));
-    options.extend_with(content.rapid_commit.then_some(DhcpOption::RapidCommit));
-    options.extend_with(content.reconfigure_accept.then_some(DhcpOption::ReconfAccept));
+    if content.rapid_commit {
+        options.insert(DhcpOption::RapidCommit);
+    }
+    if content.reconfigure_accept {
+        options.insert(DhcpOption::ReconfAccept);
+    }
     options.extend_with(
         content.oro.as_ref().map(|codes| {
             DhcpOption::ORO(ORO { opts: codes.iter().copied().map(OptionCode::from).collect() })
@@ -116,7 +120,9 @@ trait ExtendWith {
 
 impl ExtendWith for DhcpOptions {
     fn extend_with(&mut self, options: impl IntoIterator<Item = DhcpOption>) {
-        options.into_iter().for_each(|option| self.insert(option));
+        for option in options {
+            self.insert(option);
+        }
     }
 }
 

@@ -17,7 +17,10 @@ pub(super) struct Sender<'a, 'm> {
 impl Sender<'_, '_> {
     /// The hardware type and MAC address of a directly attached client.
     pub(super) fn direct_link_layer(&self) -> Option<[u8; 8]> {
-        let [a, b, c, d, e, f] = self.packet.link_layer.filter(|_| self.relay.is_none())?;
+        if self.relay.is_some() {
+            return None;
+        }
+        let [a, b, c, d, e, f] = self.packet.link_layer?;
         Some([0, 1, a, b, c, d, e, f])
     }
 }

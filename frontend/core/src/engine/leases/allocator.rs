@@ -195,10 +195,10 @@ impl Allocator<'_> {
     /// Allocates a slot, preferring those without affinity. Records demand for more ranges if there is none.
     fn allocate(&self, search: Search<'_>, pools: &[PoolId], effects: &mut ReplyEffects) -> Option<NewLease> {
         let Search { ia, wanted, .. } = search;
-        let relay = wanted
-            .relay
-            .filter(|_| ia.kind == IaKind::Pd)
-            .map(|relay| self.table.records().key().relay(relay));
+        let relay = match wanted.relay {
+            Some(relay) if ia.kind == IaKind::Pd => Some(self.table.records().key().relay(relay)),
+            _ => None,
+        };
         let leases = if ia.kind == IaKind::Na { self.table.records().counts_of_client(ia) } else { None };
         // Each declined address moves the start of the search.
         let declines = leases.map_or(0, |leases| leases.total_declined());

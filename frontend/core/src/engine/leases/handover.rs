@@ -161,8 +161,11 @@ impl PendingHandover {
     /// Restarts the handover for a new session. Drops the snapshot unless the cluster was replaced.
     pub(super) fn start(&mut self, now: LocalTime, welcome: &Welcome) {
         self.kept = Kept::default();
-        self.transfer.take_if(|transfer| !transfer.snapshot.predates(welcome));
         let Some(transfer) = &mut self.transfer else { return };
+        if !transfer.snapshot.predates(welcome) {
+            self.transfer = None;
+            return;
+        }
         let is_second =
             transfer.successor.replace(welcome.cluster).is_some_and(|first| first != welcome.cluster);
         if is_second
@@ -221,8 +224,10 @@ impl PendingHandover {
     }
 
     pub(super) fn next_part(&mut self) -> Option<Box<Handover>> {
-        let has_more = self.has_more();
-        let transfer = self.transfer.as_mut().filter(|_| has_more)?;
+        if !self.has_more() {
+            return None;
+        }
+        let transfer = self.transfer.as_mut()?;
         let part = transfer.urgent_part().unwrap_or_else(|| transfer.regular_part());
         transfer.progress.sent += 1;
         Some(Box::new(Handover { time: transfer.time, ..part }))
@@ -242,8 +247,11 @@ impl PendingHandover {
 
     /// Ends the handover if the store has all parts. The session must be loaded, so that it has them back.
     pub(super) fn finish(&mut self) {
-        self.transfer.take_if(|Transfer { snapshot, progress, .. }| {
-            progress.sent_parts.len() == snapshot.parts.len() && progress.applied == progress.sent
-        });
+        if let Some(Transfer { snapshot, progress, .. }) = &self.transfer
+            && progress.sent_parts.len() == snapshot.parts.len()
+            && progress.applied == progress.sent
+        {
+            self.transfer = None;
+        }
     }
 }

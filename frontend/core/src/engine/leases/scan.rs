@@ -164,7 +164,10 @@ impl Scanner {
         now: LocalTime,
         pool: PoolId,
     ) -> Option<LeaseTotals> {
-        let totals = self.totals.as_ref().filter(|_| self.epoch == session.epoch())?;
+        if self.epoch != session.epoch() {
+            return None;
+        }
+        let totals = self.totals.as_ref()?;
         let sums = totals.get(&pool).copied().unwrap_or_default();
         let cluster_now = session.cluster_time_at_most(now);
         let left = |at| sums.max_acked_until.saturating_since(at);

@@ -103,9 +103,13 @@ impl Snapshot {
     pub(super) fn void_proof(&mut self) {
         for part in &mut self.parts {
             part.owned.clear();
-            part.header.iter_mut().for_each(|header| header.is_whole = false);
-            let reservations = part.reservations.iter_mut().map(|reservation| &mut reservation.confirmation);
-            reservations.chain([&mut part.confirmation]).for_each(|c| *c = Confirmation::HandedOver.max(*c));
+            if let Some(header) = &mut part.header {
+                header.is_whole = false;
+            }
+            for reservation in &mut part.reservations {
+                reservation.confirmation = reservation.confirmation.max(Confirmation::HandedOver);
+            }
+            part.confirmation = part.confirmation.max(Confirmation::HandedOver);
         }
     }
 }

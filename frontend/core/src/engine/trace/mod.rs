@@ -212,7 +212,10 @@ impl TraceLog {
         mark: Option<&TraceMark>,
         outcome: Result<(&str, &str), Discard>,
     ) {
-        let Some(mark) = mark.filter(|_| !self.filters.is_empty()) else { return };
+        if self.filters.is_empty() {
+            return;
+        }
+        let Some(mark) = mark else { return };
         let Some(number) = self.next_number(now) else { return };
         let (decision, reason, text) = match outcome {
             Ok((reason, text)) => ("sent", reason, text.to_owned()),

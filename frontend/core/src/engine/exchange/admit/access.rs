@@ -65,7 +65,10 @@ pub(crate) fn check_rate(
     // The key includes the source address, so that spoofing a DUID from elsewhere does not use up that client's
     // allowance.
     let source = relay.map_or(packet.source, RelayChain::client_address);
-    let relay_port = port.filter(|_| relay.is_some()).map_or(0, |port| port.id);
+    let relay_port = match port {
+        Some(port) if relay.is_some() => port.id,
+        _ => 0,
+    };
     let client_key = mix_source(client, source.to_bits()) ^ relay_port;
     let bounded = port.filter(|port| is_port_bounded && port.is_distinct);
     if !rates.try_acquire(now, on_link(client_key), limits.messages_per_client, work)

@@ -85,14 +85,14 @@ fn evaluate(
     for at in (0..index.tests.len()).filter(|at| visits_all || candidates.contains(*at)) {
         let (class, tests) = (&environment.network.classes[at], &index.tests[at]);
         if class.needs_pools != environment.leased.is_some() {
-            evaluator
-                .classes
-                .extend(environment.leased.is_some_and(|(before, _)| before.contains(&at)).then_some(at));
+            if environment.leased.is_some_and(|(before, _)| before.contains(&at)) {
+                evaluator.classes.push(at);
+            }
             continue;
         }
         let is_listed = host_classes.contains(&class.name);
         let failed = tests.iter().find(|test| is_listed || !passes(test, sender));
-        let expression = class.expression.as_ref().filter(|_| !is_listed && failed.is_none());
+        let expression = if is_listed || failed.is_some() { None } else { class.expression.as_ref() };
         let holds = match expression {
             Some(expression) if candidates.contains(at) => evaluator.matches(expression),
             Some(_) => Ok(false),
@@ -105,7 +105,9 @@ fn evaluate(
             trace_class(event, class, is_member, (is_listed, failed), parts);
         }
         holds.map_err(|_| Discard::TestsTooCostly)?;
-        evaluator.classes.extend(is_member.then_some(at));
+        if is_member {
+            evaluator.classes.push(at);
+        }
     }
     Ok(evaluator.classes)
 }

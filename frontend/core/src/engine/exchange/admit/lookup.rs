@@ -111,11 +111,13 @@ impl Queries {
                 .client_hash(client.link.id, &[keys.key.as_bytes(), duid, &port].concat()),
             message: client.key,
         };
-        let mut result = self.results.get(tag.client);
         let lifetime = if client.is_new { RESULT_LIFETIME } else { RESULT_LIFETIME * 2 };
-        result.take_if(|(at, _)| *at + lifetime <= now);
-        // The answer has since been removed.
-        result.take_if(|(_, result)| result.outcome() == LookupOutcome::Accepted && host.is_none());
+        let result = match self.results.get(tag.client) {
+            Some((at, _)) if *at + lifetime <= now => None,
+            // The answer has since been removed.
+            Some((_, result)) if result.outcome() == LookupOutcome::Accepted && host.is_none() => None,
+            result => result,
+        };
         let session = leases.session();
         if result.is_none() && client.is_new && session.is_connected() {
             return Ok(Admission::Ask(tag));

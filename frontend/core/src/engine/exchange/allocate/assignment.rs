@@ -43,12 +43,13 @@ impl Hints {
             let pool = leases.own_network().pool_of(prefix)?.id;
             cx.pools.contains(pool).then_some((prefix, pool))
         });
+        let mut length = length_hint(ia);
         // A foreign prefix still shows which length the site needs.
-        let listed_length = || listed_prefixes(ia).next().map(|prefix| prefix.len_bits());
-        let length =
-            length_hint(ia).or_else(|| listed_length().filter(|_| hinted.is_none() && ia.kind == IaKind::Pd));
+        if length.is_none() && hinted.is_none() && ia.kind == IaKind::Pd {
+            length = listed_prefixes(ia).next().map(|prefix| prefix.len_bits());
+        }
         // If the hinted prefix is unavailable, the requested length takes priority over its pool (PD-05).
-        let first = hinted.map(|(_, pool)| pool).filter(|_| length.is_none());
+        let first = if length.is_some() { None } else { hinted.map(|(_, pool)| pool) };
         let pools = cx.pools.in_order(ia.kind, length, first);
         Self { pools, hint: hinted.map(|(prefix, _)| prefix), by_length: length.is_some() }
     }
@@ -178,7 +179,7 @@ pub(super) fn extend_held(
         && !(cx.message.kind == MessageKind::Rebind && super::names::updates_enabled(cx))
         && cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
     let cached =
-        may_be_cached.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
+        if may_be_cached { leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref()) } else { None };
     let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects)) {
         Some(terms) => Some(extended(terms)),
         None => remaining_entry(cx, leases, ia, prefix),

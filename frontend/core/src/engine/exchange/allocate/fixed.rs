@@ -81,12 +81,15 @@ fn answer_host(
         }
         if let (Ok(offered), AssignMode::Promise) = (terms, mode) {
             // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
-            let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
-            let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
-            let stored = || Some(leases.extra_of(*held)?.unpack()).filter(|extra| extra.relay().is_some());
+            let held = match listed.first() {
+                Some(first) if !listed.contains(&prefix) => *first,
+                _ => prefix,
+            };
+            let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, held));
+            let stored = || Some(leases.extra_of(held)?.unpack()).filter(|extra| extra.relay().is_some());
             let extra =
-                if may_have_key { cx.extra_for_extension(leases, *held).or_else(stored) } else { cx.extra() };
-            let extra = super::names::preserve_name(leases, (ia_ref, *held), extra);
+                if may_have_key { cx.extra_for_extension(leases, held).or_else(stored) } else { cx.extra() };
+            let extra = super::names::preserve_name(leases, (ia_ref, held), extra);
             let extra = LeaseExtra::with_interface(extra, interface.0);
             terms = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::Unavailable);
         }
@@ -125,12 +128,15 @@ fn answer_host(
         {
             leases.release_unused(cx.now, ia_ref, &listed);
         }
-        let is_known =
-            |prefix: &Prefix| is_up_to_date(leases) || leases.records().has_record_of(ia_ref, *prefix);
-        let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
-        // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
-        let others = others.filter(|prefix| !rebinds || !is_foreign(cx, leases, ia.kind, *prefix));
-        others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
+        for prefix in listed {
+            // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
+            if host.fixed.contains(&prefix) || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
+                continue;
+            }
+            if is_up_to_date(leases) || leases.records().has_record_of(ia_ref, prefix) {
+                answer.withdraw(prefix);
+            }
+        }
     }
     Some(answer)
 }
@@ -212,7 +218,10 @@ pub(super) fn pools<'a>(
 /// Ends the fixed leases that a Release or Decline lists in an IA. Returns whether there were any.
 pub(super) fn end(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, kind: UpdateKind) -> bool {
     // The client may have obtained the lease again while its Release was held, so let the lease expire instead.
-    let kind = Some(kind).filter(|kind| !cx.was_held || *kind == UpdateKind::Decline);
-    listed_prefixes(ia)
-        .fold(false, |any, prefix| leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix) | any)
+    let kind = if cx.was_held && kind != UpdateKind::Decline { None } else { Some(kind) };
+    let mut has_fixed = false;
+    for prefix in listed_prefixes(ia) {
+        has_fixed |= leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix);
+    }
+    has_fixed
 }

@@ -82,8 +82,14 @@ pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
         return pools;
     }
     let live = plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.valid > Lifetime::ZERO);
-    live.filter_map(|entry| leases.own_network().pool_of(entry.prefix)).for_each(|pool| add(pool.id));
-    fixed::pools(cx, leases, plan).for_each(&mut add);
+    for entry in live {
+        if let Some(pool) = leases.own_network().pool_of(entry.prefix) {
+            add(pool.id);
+        }
+    }
+    for pool in fixed::pools(cx, leases, plan) {
+        add(pool);
+    }
     // For IAs in the response, only the leases listed there count.
     let is_answered =
         |binding: &BindingKey| plan.ias.iter().any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0));

@@ -67,7 +67,10 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
             let check = |candidate: Option<Candidate>| restrict(names, candidate?, flags == FLAG_S);
             let from_rule = by_rule
                 .and_then(|value| check(sanitise(value.split(|byte| *byte == b'.'), value.ends_with(b"."))));
-            let from_client = || check(parse_name(sent?.1)).filter(|_| !names.config.replace);
+            let from_client = || match sent {
+                Some((_, name)) if !names.config.replace => check(parse_name(name)),
+                _ => None,
+            };
             from_rule.or_else(from_client).or_else(|| Some(generate(names, address?)))?
         }
         (None, None) => return None,
@@ -76,7 +79,7 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     encode_name(&text).ok()?;
     if flags != FLAG_N {
         let network = cx.topology.network();
-        let address = address.filter(|_| is_qualified);
+        let address = if is_qualified { address } else { None };
         let has_forward = flags == FLAG_S && address.is_some() && network.forward_zone(&text).is_some();
         let has_reverse = || address.is_some_and(|address| network.reverse_zone(address.bits()).is_some());
         flags = if has_forward {
@@ -121,9 +124,12 @@ fn parse_name(mut sent: &[u8]) -> Option<Candidate> {
         labels.extend(label.split(|byte| *byte == b'.'));
         sent = after;
     }
+    if !matches!(sent, [] | [0]) {
+        return None;
+    }
     // dhclient appends the root label even to a single label.
     let is_qualified = !sent.is_empty() && labels.len() > 1;
-    sanitise(labels.into_iter(), is_qualified).filter(|_| matches!(sent, [] | [0]))
+    sanitise(labels.into_iter(), is_qualified)
 }
 
 /// Strips characters that are invalid in a host name. `None` if nothing is left.
@@ -153,8 +159,12 @@ fn generate(names: &Names, address: Prefix) -> Candidate {
 
 /// The Client FQDN option's data, only for a client that both sent and requested the option (DN-02).
 pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
-    let name = cx.name.as_ref().filter(|_| cx.message.oro.contains(opt::CLIENT_FQDN))?;
-    cx.message.options.first(opt::CLIENT_FQDN).filter(|sent| !sent.is_empty())?;
+    let name = cx.name.as_ref()?;
+    let is_requested = cx.message.oro.contains(opt::CLIENT_FQDN)
+        && cx.message.options.first(opt::CLIENT_FQDN).is_some_and(|sent| !sent.is_empty());
+    if !is_requested {
+        return None;
+    }
     let mut data = vec![name.flags];
     data.extend(encode_name(&name.text).ok()?);
     if !name.is_qualified {

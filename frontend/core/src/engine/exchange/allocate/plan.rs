@@ -147,7 +147,9 @@ impl IaAnswer {
             self.entries.retain(|entry| entry.extended || entry.orphaned || entry.valid == Lifetime::ZERO);
         }
         self.entries.sort_by_key(|entry| (entry.valid == Lifetime::ZERO, !entry.extended));
-        self.status = self.status.filter(|_| self.entries.is_empty());
+        if !self.entries.is_empty() {
+            self.status = None;
+        }
     }
 
     /// Whether any listed lease is still valid.
@@ -281,8 +283,8 @@ impl Plan {
         {
             return Err(reason);
         }
-        self.ias.iter_mut().for_each(IaAnswer::normalise);
         for ia in &mut self.ias {
+            ia.normalise();
             if ia.outcome == IaOutcome::Unavailable {
                 ia.outcome = IaOutcome::Listed;
                 // The client gets other leases now, and asks for the rest in an early Renew (RFC 9915 §18.2.10.1). An
@@ -308,7 +310,9 @@ impl Plan {
             let until = if has_successor { t2 } else { WITHDRAW_THRESHOLD.min(t2) };
             for entry in ia.entries.iter_mut().filter(|entry| entry.orphaned && entry.valid <= until) {
                 *entry = LeaseEntry::withdrawn(entry.prefix);
-                ia.refusal = ia.refusal.or((!has_successor).then_some(NoLease::Exhausted));
+                if !has_successor && ia.refusal.is_none() {
+                    ia.refusal = Some(NoLease::Exhausted);
+                }
             }
         }
     }

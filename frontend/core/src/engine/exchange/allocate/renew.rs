@@ -310,10 +310,11 @@ fn move_between_classes(
     {
         leases.release_unused(cx.now, ia_ref, listed);
     }
-    disallowed
-        .into_iter()
-        .filter(|prefix| listed.contains(prefix))
-        .for_each(|prefix| answer.withdraw(prefix));
+    for prefix in disallowed {
+        if listed.contains(&prefix) {
+            answer.withdraw(prefix);
+        }
+    }
     Some(answer)
 }
 

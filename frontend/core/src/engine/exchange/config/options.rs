@@ -248,7 +248,10 @@ pub(crate) fn for_each_selected<'s, E>(
     let is_wanted = |entry: &Entry| entry.forced || oro.contains(entry.key.0);
     // A single set is already in order.
     if let [only] = sets {
-        return only.entries.iter().filter(|e| is_wanted(e)).try_for_each(|e| send(e.key.0, &e.data));
+        for entry in only.entries.iter().filter(|entry| is_wanted(entry)) {
+            send(entry.key.0, &entry.data)?;
+        }
+        return Ok(());
     }
     let mut chosen: SmallVec<[&'s Entry; 16]> = SmallVec::new();
     for (at, set) in sets.iter().enumerate() {
@@ -261,15 +264,19 @@ pub(crate) fn for_each_selected<'s, E>(
     }
     // The sort is stable, so options of equal rank keep their order. For so few options it allocates nothing.
     chosen.sort_by_key(|entry| rank(entry.key.0));
-    chosen.into_iter().try_for_each(|&Entry { key, ref data, .. }| {
+    for &Entry { key, ref data, .. } in chosen {
         if key.0 != opt::VENDOR_OPTS {
-            return send(key.0, data);
+            send(key.0, data)?;
+            continue;
         }
         let merged = sets.iter().rev().fold(None, |inherited, set| {
             inherit_data(key, set.get(key).map(|own| &own.data[..]), &set.unset, inherited, merge)
         });
-        merged.map_or(Ok(()), |data| send(key.0, &data))
-    })
+        if let Some(data) = merged {
+            send(key.0, &data)?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether these scopes pass on a forced value.
@@ -324,7 +331,9 @@ mod tests {
             sent
         });
         let first = outcomes.next().unwrap();
-        outcomes.for_each(|other| assert_eq!(other, first));
+        for other in outcomes {
+            assert_eq!(other, first);
+        }
         first
     }
 

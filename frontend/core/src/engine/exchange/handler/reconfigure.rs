@@ -232,7 +232,7 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
     }
     // Use the routing table for a relay that is not on a local link.
     let is_neighbour = address.is_unicast_link_local() || relay.relay_chain.is_empty();
-    let interface_index = interface.filter(|_| is_neighbour).unwrap_or_default();
+    let interface_index = if is_neighbour { interface.unwrap_or_default() } else { 0 };
     Some(ReplyTo { address, port, interface_index, source: None })
 }
 

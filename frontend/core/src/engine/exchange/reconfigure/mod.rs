@@ -85,7 +85,10 @@ impl Reconfigures {
         link: LinkId,
         message: &ClientMessage<'_>,
     ) -> bool {
-        let Some(duid) = message.client_id.filter(|_| !self.clients.is_empty()) else { return false };
+        if self.clients.is_empty() {
+            return false;
+        }
+        let Some(duid) = message.client_id else { return false };
         self.clients.on_message(key_of_client(hash, relationship, link, duid), message.kind.to_wire())
     }
 

@@ -45,7 +45,9 @@ mod tests {
     #[test]
     fn oldest_entries_are_evicted() {
         let (mut recent, half) = (RecentMap::default(), GENERATION_LEN as u64);
-        (0..3 * half).for_each(|key| recent.insert(key, ()));
+        for key in 0..3 * half {
+            recent.insert(key, ());
+        }
         assert_eq!(recent.newer.len() + recent.older.len(), 2 * GENERATION_LEN);
         assert!(recent.get(half - 1).is_none() && recent.get(half).is_some());
     }

@@ -75,7 +75,8 @@ impl Rule<'_, '_> {
     /// Evaluates a message that has just arrived, or one that is `held`. `expired` is set if that hold has ended.
     pub(crate) fn evaluate(&self, held: Option<&Deferral>, expired: bool) -> Verdict {
         let hold = held.map(|held| held.hold);
-        let ended = hold.filter(|_| expired);
+        let expired_deferral = if expired { held } else { None };
+        let ended = expired_deferral.map(|held| held.hold);
         // The partner has handled this Release, and the client may have requested the lease again since.
         if self.message.kind == MessageKind::Release
             && let Some(held) = held
@@ -83,7 +84,7 @@ impl Rule<'_, '_> {
         {
             return Verdict::Drop;
         }
-        match held.filter(|_| expired) {
+        match expired_deferral {
             // A client that needs a new lease would have retransmitted by now.
             Some(held) if held.hold == Hold::Standby => {
                 let answers =

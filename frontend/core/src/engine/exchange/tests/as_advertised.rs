@@ -86,7 +86,10 @@ proptest! {
             let mut requested = Leases::new();
             for ia_request in ia_requests {
                 let ia = (ia_request.is_pd, ia_request.iaid);
-                let own = last.get(&ia).filter(|_| ia_request.lists_own).cloned().unwrap_or_default();
+                let own = match last.get(&ia) {
+                    Some(own) if ia_request.lists_own => own.clone(),
+                    _ => Vec::new(),
+                };
                 let all = HINTS[usize::from(ia_request.is_pd)];
                 let others = ia_request.hints.iter().map(|n| all[n % all.len()].to_owned());
                 requested.insert(ia, own.into_iter().chain(others).collect());

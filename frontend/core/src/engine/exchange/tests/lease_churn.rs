@@ -23,8 +23,12 @@ fn fixture_with(limits: v1::Limits, allocator: v1::Allocator, ranges: u64) -> Fi
     wire.links[0].limits = Some(limits);
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
-    (0..ranges).for_each(|range_index| fx.grant(ADDRESSES, range_index));
-    (0..4).for_each(|range_index| fx.grant(PREFIXES, range_index));
+    for range_index in 0..ranges {
+        fx.grant(ADDRESSES, range_index);
+    }
+    for range_index in 0..4 {
+        fx.grant(PREFIXES, range_index);
+    }
     fx
 }
 

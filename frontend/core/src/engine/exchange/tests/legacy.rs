@@ -61,7 +61,9 @@ fn sv_135_unicast_gets_only_use_multicast_and_changes_nothing() {
     let mut wire = legacy();
     // The Reply omits even forced options.
     wire.options = options(&[(23, &ip("2001:db8::53").octets())]);
-    wire.options.iter_mut().flat_map(|o| &mut o.options).for_each(|o| o.forced = true);
+    for option in wire.options.iter_mut().flat_map(|set| &mut set.options) {
+        option.forced = true;
+    }
     let mut fx = Fixture::with("fe-a", wire);
     let granted = fx.send(Msg::request().na(1, &[])).expect("a Reply");
     let leased = granted.na().one().ip().to_string();
@@ -181,7 +183,12 @@ fn sv_135_sec_01_sec_10_use_multicast_respects_rate_limits_and_drop_classes() {
     let mut wire = legacy();
     wire.limits = Some(v1::Limits { messages_per_client: Some(4), ..v1::Limits::default() });
     let mut fx = Fixture::with("fe-a", wire.clone());
-    let answered = (0..10).filter(|_| unicast(&mut fx, Msg::renew().na(1, &[ON_LINK])).is_some()).count();
+    let mut answered = 0;
+    for _ in 0..10 {
+        if unicast(&mut fx, Msg::renew().na(1, &[ON_LINK])).is_some() {
+            answered += 1;
+        }
+    }
     assert_eq!((answered, fx.discarded(Discard::RateLimited)), (4, 6));
     let known = v1::ClientTest { field: v1::ClientField::Duid.into(), values: vec![DUID.to_vec()] };
     wire.classes =

@@ -45,7 +45,7 @@ fn op_05_reservation_before_class_before_pool_before_link_before_global() {
     // Each iteration removes the scope with the highest precedence.
     for (removed, expected) in scopes.iter().rev().enumerate() {
         let at = |scope: usize| {
-            (scope < scopes.len() - removed).then(|| options(&[(24, &scopes[scope])])).flatten()
+            if scope < scopes.len() - removed { options(&[(24, &scopes[scope])]) } else { None }
         };
         let mut wire = network();
         wire.options = at(0);

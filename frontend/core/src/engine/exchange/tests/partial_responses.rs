@@ -9,7 +9,9 @@ use leasehold_proto::v1;
 fn with_ranges(me: &str, wire: v1::Network, pools: &[PoolId]) -> Fixture {
     let mut fx = Fixture::loading(me, wire);
     fx.load_done();
-    pools.iter().for_each(|pool| fx.grant(*pool, 0));
+    for pool in pools {
+        fx.grant(*pool, 0);
+    }
     fx
 }
 

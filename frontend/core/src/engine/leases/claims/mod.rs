@@ -189,12 +189,14 @@ impl Claims {
         let (link, duid) = (binding.link, &binding.duid);
         let is_adopting = self.adoptions.claimed_by(link, duid.as_bytes()).next().is_some();
         let states = self.inquiries.by_prefix.values_mut();
-        let mut theirs: Vec<&mut InquiryState> =
+        let theirs: Vec<&mut InquiryState> =
             states.filter(|state| state.belongs_to(link, duid.as_bytes())).collect();
         if is_adopting || theirs.iter().any(|state| state.stage == Stage::Pending) {
             return;
         }
-        theirs.iter_mut().for_each(|state| state.stage = Stage::Decided);
+        for state in theirs {
+            state.stage = Stage::Decided;
+        }
         notifications.push(Notification::Decided { link, duid: duid.clone() });
     }
 }

@@ -198,16 +198,21 @@ impl Leases {
         // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
         // be reported.
         let known = self.table.records().get(at).filter(is_same)?.known();
-        let until = Some(known.valid_until).filter(|until| *until < known.acked_until)?;
-        let valid =
-            Lifetime::from_duration_floor(until.saturating_since(self.session.cluster_time_at_most(now)?));
+        if known.valid_until >= known.acked_until {
+            return None;
+        }
+        let now_at_most = self.session.cluster_time_at_most(now)?;
+        let valid = Lifetime::from_duration_floor(known.valid_until.saturating_since(now_at_most));
         let full = promise.valid.finite_secs()?;
         let age = full.checked_sub(valid.finite_secs()?)?;
         let is_recent = u64::from(age) * 1000
             < u64::from(full) * u64::from(self.table.network().pool(pool)?.cache_permille);
         // T1 is a fraction of the remaining lifetime, so the client would renew ever faster as that approaches 0.
         let wanted = promise.preferred.finite_secs()?;
-        let preferred = wanted.checked_sub(age).filter(|secs| is_recent && *secs > wanted / 4)?;
+        let preferred = wanted.checked_sub(age)?;
+        if !is_recent || preferred <= wanted / 4 {
+            return None;
+        }
         Some(LeaseTerms { prefix, preferred: Lifetime::from_wire(preferred), valid, timers: promise.timers })
     }
 
@@ -300,8 +305,10 @@ impl Leases {
     pub(crate) fn confirm_renewed(&mut self, now: LocalTime, prefix: Prefix) {
         let records = self.table.records();
         let is_sufficient = |r: &Record| r.state() == LeaseState::Active && r.confirmation().awaits_renewal();
-        let at = records.find(prefix).filter(|at| records.get(*at).is_some_and(is_sufficient));
-        if let Some(at) = at.filter(|_| self.session.may_extend(now)) {
+        if let Some(at) = records.find(prefix)
+            && records.get(at).is_some_and(is_sufficient)
+            && self.session.may_extend(now)
+        {
             self.table.confirm_restored(at);
         }
     }

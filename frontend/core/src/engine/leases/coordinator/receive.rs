@@ -30,7 +30,8 @@ impl Leases {
     /// Updates the summary for the next Hello. Must run before the session's state is dropped.
     fn remember_session(&mut self, now: LocalTime) {
         if !self.session.epoch().is_none() {
-            let handing_over = self.session.previous.take().filter(|_| self.handover.is_pending());
+            let earlier = self.session.previous.take();
+            let handing_over = if self.handover.is_pending() { earlier } else { None };
             let summary = previous::summarize(
                 &self.session,
                 &self.table,

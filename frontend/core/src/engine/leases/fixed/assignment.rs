@@ -127,8 +127,10 @@ impl Fixed {
         if !is_host && !reservation.lease.as_ref().is_some_and(|lease| matches_ia(&lease.binding, ia)) {
             return false;
         }
-        let kind = kind.filter(|_| !session.is_stopping());
-        if let Some(update) = kind.and_then(|kind| fixed_update(session, records, now, kind, ia, prefix)) {
+        if let Some(kind) = kind
+            && !session.is_stopping()
+            && let Some(update) = fixed_update(session, records, now, kind, ia, prefix)
+        {
             self.unreported.add(LeaseUpdate { base_version: session.events_read(), ..update });
         }
         true
@@ -143,10 +145,10 @@ impl Fixed {
         ia: IaRef<'_>,
         prefix: Prefix,
     ) -> bool {
-        let may_request = session.is_connected() && session.may_return_ranges();
-        let Some(claim) =
-            fixed_update(session, records, now, UpdateKind::Adopt, ia, prefix).filter(|_| may_request)
-        else {
+        if !session.is_connected() || !session.may_return_ranges() {
+            return false;
+        }
+        let Some(claim) = fixed_update(session, records, now, UpdateKind::Adopt, ia, prefix) else {
             return false;
         };
         self.claims.add(now, &claim);
@@ -177,8 +179,10 @@ impl Fixed {
     /// The session extension from which reservation bounds are measured. `None` if the session cannot promise
     /// anything.
     pub(super) fn extended_from(&self, session: &Session, now: LocalTime) -> Option<LocalTime> {
-        let last =
-            session.time().extended_from().filter(|_| session.may_extend(now) && !session.is_superseded())?;
+        let last = session.time().extended_from()?;
+        if !session.may_extend(now) || session.is_superseded() {
+            return None;
+        }
         match self.freshness {
             Freshness::Current | Freshness::OnRequest => Some(last),
             Freshness::Outdated { extended_from } => extended_from,

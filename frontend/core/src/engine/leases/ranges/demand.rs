@@ -243,10 +243,10 @@ impl Demand {
 
     /// How many ranges to request now just to fill the reserve.
     pub(super) fn due_for_reserve(&self, now: LocalTime, stock: Stock) -> Option<u32> {
-        let slots = self
-            .reserve
-            .due(now, stock.free.saturating_add(stock.unscanned))
-            .filter(|_| self.outstanding.is_none())?;
+        if self.outstanding.is_some() {
+            return None;
+        }
+        let slots = self.reserve.due(now, stock.free.saturating_add(stock.unscanned))?;
         let max = self.scale.pool_ranges.div_ceil(SHARE).min(RANGES_MAX);
         u32::try_from((slots / self.scale.range_slots).min(max)).ok().filter(|ranges| *ranges > 0)
     }

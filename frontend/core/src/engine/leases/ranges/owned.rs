@@ -189,7 +189,9 @@ impl OwnedRange {
         for slot in from..to {
             let offset = usize::try_from(slot).unwrap_or(usize::MAX);
             let found = vacancy(geometry.prefix_at(self.first + slot));
-            if let Some(until) = found.kept_until(affinity).filter(|_| map.is_free(offset)) {
+            if let Some(until) = found.kept_until(affinity)
+                && map.is_free(offset)
+            {
                 keep(map, kept, offset, until);
             } else if !found.is_free() {
                 map.set(offset, false);
@@ -277,18 +279,20 @@ impl OwnedRange {
         slot: u64,
         (before, now): (Vacancy, Vacancy),
     ) {
-        let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return };
+        if slot < self.first || slot > self.last {
+            return;
+        }
+        let offset = slot - self.first;
         match &mut self.slots {
             Slots::Dense(map, kept) => {
                 let offset = usize::try_from(offset).unwrap_or(usize::MAX);
                 let is_free = now.is_free() && !special.contains(geometry.prefix_at(slot));
-                match now.kept_until(affinity).filter(|_| is_free) {
-                    Some(until) => keep(map, kept, offset, until),
-                    None => {
-                        map.set(offset, is_free);
-                        if let Some(kept) = kept {
-                            kept.remove(offset);
-                        }
+                if is_free && let Some(until) = now.kept_until(affinity) {
+                    keep(map, kept, offset, until);
+                } else {
+                    map.set(offset, is_free);
+                    if let Some(kept) = kept {
+                        kept.remove(offset);
                     }
                 }
             }
@@ -302,7 +306,10 @@ impl OwnedRange {
 
     /// R1: whether this slot may be assigned to a new client. The caller checks the records.
     pub(super) fn may_create(&self, geometry: &Geometry, special: &SpecialAddresses, slot: u64) -> bool {
-        let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return false };
+        if slot < self.first || slot > self.last {
+            return false;
+        }
+        let offset = slot - self.first;
         self.is_ready()
             && match &self.slots {
                 Slots::Dense(map, kept) => usize::try_from(offset)

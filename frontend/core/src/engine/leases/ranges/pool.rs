@@ -195,7 +195,7 @@ impl PoolRanges {
     pub(super) fn mark_replaced(&mut self, range_index: u64) {
         let last = self.geometry.last_range_index();
         let is_spare = !self.demand.is_scarce() && (range_index <= last / 2 || last >= AMPLE_RANGES);
-        if let Some(position) = self.by_index.get(&range_index).filter(|_| is_spare) {
+        if is_spare && let Some(position) = self.by_index.get(&range_index) {
             self.change(*position, |range, _, _| range.mark_replaced());
         }
     }

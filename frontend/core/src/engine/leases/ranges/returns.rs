@@ -53,8 +53,10 @@ impl PoolRanges {
     fn for_partner(&self, now: LocalTime, request: ReturnRequest, spares: &[Spare]) -> Vec<u64> {
         let is_last = self.usable().filter(|(_, range)| range.free() > 0).nth(1).is_none();
         if is_last {
-            let last = spares.first().filter(|_| !self.demand.keeps_last(now));
-            return last.map(|spare| spare.range_index).into_iter().collect();
+            return match spares.first() {
+                Some(last) if !self.demand.keeps_last(now) => vec![last.range_index],
+                _ => Vec::new(),
+            };
         }
         let keep = self.free() / 2;
         let mut left = self.free();

@@ -250,8 +250,12 @@ mod tests {
                     if (record.binding.link, &record.binding.duid) == (link, &key.duid) {
                         counts.get_or_insert_default().count(record.category());
                         let (is_held, is_ia) = (record.state != LeaseState::Free, record.binding == key);
-                        expected[0].extend(is_held.then_some(at));
-                        expected[if is_held { 1 } else { 2 }].extend(is_ia.then_some(at));
+                        if is_held {
+                            expected[0].push(at);
+                        }
+                        if is_ia {
+                            expected[if is_held { 1 } else { 2 }].push(at);
+                        }
                     }
                 }
                 let client = ClientRef::of(&key, HASH);

@@ -144,8 +144,12 @@ mod tests {
         let hash = |at: u32| u64::from(at / 2).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut index = Index::default();
         assert_eq!(index.find(hash(0), |_| true), None);
-        (0..50_000).for_each(|at| index.insert(hash(at), at));
-        (0..50_000).step_by(3).for_each(|at| index.remove(hash(at), at));
+        for at in 0..50_000 {
+            index.insert(hash(at), at);
+        }
+        for at in (0..50_000).step_by(3) {
+            index.remove(hash(at), at);
+        }
         for at in 0..50_000 {
             assert_eq!(index.find(hash(at), |other| other == at), (at % 3 != 0).then_some(at));
         }

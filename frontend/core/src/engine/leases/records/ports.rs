@@ -156,9 +156,9 @@ impl Ports {
             levels.iter().rev().find_map(|l| l.remote_id).map(|value| id(3, &|hash| write_bytes(hash, value)))
         };
         PortIds {
-            link_layer: self.kinds.link_layer.then(link_layer).flatten(),
-            interface_id: self.kinds.interface_id.then(interface_id).flatten(),
-            remote_id: self.kinds.remote_id.then(remote_id).flatten(),
+            link_layer: if self.kinds.link_layer { link_layer() } else { None },
+            interface_id: if self.kinds.interface_id { interface_id() } else { None },
+            remote_id: if self.kinds.remote_id { remote_id() } else { None },
         }
     }
 }

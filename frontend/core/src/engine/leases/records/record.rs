@@ -242,7 +242,7 @@ impl Record {
             ack_until: ClusterTime::ZERO,
             client_last_contact: self.contact.get(),
             base_version: LogIndex(0),
-            extra: self.extra().filter(|_| with_extra).map(StoredExtra::unpack),
+            extra: if with_extra { self.extra().map(StoredExtra::unpack) } else { None },
         }
     }
 

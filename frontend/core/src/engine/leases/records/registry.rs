@@ -186,7 +186,9 @@ impl Registry {
 
     /// Starts a load, which will confirm every registration in the store.
     pub(super) fn start_load(&mut self) {
-        self.by_address.values_mut().for_each(|entry| entry.is_confirmed = entry.is_dirty);
+        for entry in self.by_address.values_mut() {
+            entry.is_confirmed = entry.is_dirty;
+        }
     }
 
     /// The registrations that the load did not include.

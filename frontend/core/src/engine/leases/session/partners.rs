@@ -60,7 +60,9 @@ impl Partners {
         }
         // The store should send these sorted, but sorting again is cheap.
         report.links_down.sort_unstable();
-        report.relays_seen.iter_mut().for_each(|relays| relays.sort_unstable());
+        if let Some(relays) = &mut report.relays_seen {
+            relays.sort_unstable();
+        }
         let frontend = report.frontend.clone();
         let (live, links) = (report.live, report.links_down.clone());
         let previous = self.reports.insert(frontend.clone(), report);

@@ -87,9 +87,10 @@ impl LeaseTable {
         now: LocalTime,
         indexes: Range<u32>,
     ) {
-        let Some(cluster_now) = session.cluster_time_at_most(now).filter(|_| session.is_loaded()) else {
+        if !session.is_loaded() {
             return;
-        };
+        }
+        let Some(cluster_now) = session.cluster_time_at_most(now) else { return };
         for at in indexes {
             let is_obsolete = self.records.get(at).is_some_and(|record| {
                 record.is_synced()

@@ -56,7 +56,7 @@ impl LeaseTable {
         if is_held && self.records.counts_of_client(ia).is_some_and(|leases| leases.declined() >= limit) {
             self.counts.declines_over_limit += 1;
             let has_ended = self.end(session, contact, ia, prefix, UpdateKind::Release);
-            if let Some(at) = self.records.find(prefix).filter(|_| has_ended) {
+            if has_ended && let Some(at) = self.records.find(prefix) {
                 self.records.set_usage(at, LeaseUse::Refused);
             }
             return has_ended;

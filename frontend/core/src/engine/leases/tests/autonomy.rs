@@ -235,7 +235,9 @@ fn r4_raising_autonomy_does_not_revive_expired_deadline() {
         .expect("acknowledged time remains");
     let raised = network_with(|n| {
         n.version += 1;
-        n.pools.iter_mut().for_each(|p| p.autonomy_ms = u64::MAX);
+        for p in &mut n.pools {
+            p.autonomy_ms = u64::MAX;
+        }
     });
     fx.welcome_with(ME, false, 0, &raised);
     assert!(autonomy_left(&fx).is_zero(), "the store may have acted on the old autonomy");

@@ -41,8 +41,12 @@ fn renew_flood_does_not_starve_new_clients() {
 #[test]
 fn sec_01_relays_are_served_round_robin() {
     let mut queue = OverloadQueue::new(KEY, LARGE_BOUNDS);
-    (0..10_000).for_each(|client| offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0));
-    (0..10).for_each(|client| offer(&mut queue, NOW, (2, msg::SOLICIT, client), 0));
+    for client in 0..10_000 {
+        offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
+    }
+    for client in 0..10 {
+        offer(&mut queue, NOW, (2, msg::SOLICIT, client), 0);
+    }
     let first: Vec<Tag> = (0..21).map(|_| take(&mut queue, NOW).unwrap()).collect();
     let quiet: Vec<u32> = first.iter().filter(|tag| tag.0 == 2).map(|tag| tag.2).collect();
     assert_eq!(quiet, (0..10).collect::<Vec<_>>(), "all of them, in their order");
@@ -68,9 +72,13 @@ fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
 #[test]
 fn sec_01_full_queue_never_drops_higher_class() {
     let mut queue = OverloadQueue::new(KEY, Bounds { messages_max: 3, ..LARGE_BOUNDS });
-    (0..3).for_each(|client| offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0));
+    for client in 0..3 {
+        offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
+    }
     offer(&mut queue, NOW, (1, msg::REQUEST, 10), 0);
-    (20..22).for_each(|client| offer(&mut queue, NOW, (1, msg::RENEW, client), 0));
+    for client in 20..22 {
+        offer(&mut queue, NOW, (1, msg::RENEW, client), 0);
+    }
     assert_eq!(queue.shed().full, 3, "the Solicits");
     offer(&mut queue, NOW, (1, msg::SOLICIT, 4), 0);
     assert_eq!(
@@ -162,7 +170,9 @@ fn clients_of_one_interface_share_a_queue_and_each_relay_has_its_own() {
         let sender = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 1, client);
         queue.offer(NOW, &Arrival { bytes: &bytes, sender, interface_index: 3 }, (0, 1, client.into()));
     }
-    (0..5).for_each(|client| offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0));
+    for client in 0..5 {
+        offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
+    }
     let first: Vec<Tag> = (0..11).map(|_| take(&mut queue, NOW).unwrap()).collect();
     assert_eq!(first.iter().filter(|tag| tag.0 == 1).count(), 5, "{first:?}");
 }
