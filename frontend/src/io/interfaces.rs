@@ -105,7 +105,9 @@ impl InterfaceMonitor {
         let index = index_of(&config.name);
         if let Some(stale) = old.and_then(|old| old.health.index).filter(|old| Some(*old) != index) {
             // Memberships on a removed interface stay attached to the socket and count towards its limit.
-            groups(&config).for_each(|group| self.socket.leave(&group, stale.get()));
+            for group in groups(&config) {
+                self.socket.leave(&group, stale.get());
+            }
         }
         let was_joined = old.is_some_and(|old| old.health.joined && old.health.index == index);
         let membership =

@@ -130,10 +130,9 @@ impl LinkLayerResolver {
             // After a process stall, these messages are as outdated as those in the socket buffer.
             if !is_too_old(waited) {
                 discovery.messages.retain(|message| entry.suffices_for(&message.bytes));
-                discovery
-                    .messages
-                    .iter_mut()
-                    .for_each(|message| message.envelope.link_layer = entry.address());
+                for message in &mut discovery.messages {
+                    message.envelope.link_layer = entry.address();
+                }
                 ready.append(&mut discovery.messages);
             }
             false

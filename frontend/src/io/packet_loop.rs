@@ -99,7 +99,8 @@ impl PacketLoop {
             let mut has_backlog = false;
             let mut pause = ReadPause::default();
             while !self.waker.is_stopping() {
-                if has_backlog || self.wait(handler.next_deadline(), pause.get().filter(|_| H::IS_SERVER))? {
+                let read_pause = if H::IS_SERVER { pause.get() } else { None };
+                if has_backlog || self.wait(handler.next_deadline(), read_pause)? {
                     let has_more = receiver.round(handler, &mut round).map_err(PacketLoopError::Receive)?;
                     has_backlog = has_more || receiver.has_backlog();
                 }

@@ -97,7 +97,9 @@ impl<'a> Receiver<'a> {
                 handled += 1;
                 let replies = round.out.len();
                 handler.handle(now, packet, &mut round.out);
-                round.arrival_times.extend((round.out.len() > replies).then(|| arrival_time(now, packet)));
+                if round.out.len() > replies {
+                    round.arrival_times.push(arrival_time(now, packet));
+                }
             });
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
@@ -132,7 +134,9 @@ impl<'a> Receiver<'a> {
             let packet = Received { bytes, source, destination, interface_index, age, truncated: false };
             let replies = round.out.len();
             handler.handle(now, &packet, &mut round.out);
-            round.arrival_times.extend((round.out.len() > replies).then_some(arrival_time));
+            if round.out.len() > replies {
+                round.arrival_times.push(arrival_time);
+            }
         }
         add(&stats.datagrams_handled, handled);
         let shed = queue.shed();

@@ -229,7 +229,9 @@ mod tests {
             let mut round = Round::new();
             let cancel = SendLimit { before: LocalTime::ZERO, clocks: None };
             for (replies, limit) in [(1, SendLimit::NONE), (0, cancel), (2, SendLimit::NONE)] {
-                (0..replies).for_each(|_| assert!(round.out.push(b"reply", path)));
+                for _ in 0..replies {
+                    assert!(round.out.push(b"reply", path));
+                }
                 senders.send(&mut round, limit, true);
             }
             for mut round in waiting.try_iter() {

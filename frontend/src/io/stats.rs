@@ -115,7 +115,9 @@ impl PacketStats {
     /// Records the latency of datagrams answered at `now`.
     pub(super) fn record_latencies(&self, now: LocalTime, arrived: &[LocalTime]) {
         let mut times = self.answer_times.lock().unwrap_or_else(PoisonError::into_inner);
-        arrived.iter().for_each(|arrived| times.add(now.saturating_since(*arrived)));
+        for at in arrived {
+            times.add(now.saturating_since(*at));
+        }
     }
 
     /// Counts a reply that the kernel refused.

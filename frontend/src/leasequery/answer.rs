@@ -99,15 +99,15 @@ impl ResponseEncoder<'_> {
             }
         }
         out.option(opt::CLT_TIME, &latest.silent_secs.to_be_bytes())?;
-        let name = content
-            .client
-            .iter()
-            .find_map(|lease| lease.name.as_ref())
-            .filter(|_| self.includes_option(opt::CLIENT_FQDN));
-        if let Some((name, encoded)) = name.and_then(|name| Some((name, encode_name(&name.fqdn).ok()?))) {
+        if self.includes_option(opt::CLIENT_FQDN)
+            && let Some(name) = content.client.iter().find_map(|lease| lease.name.as_ref())
+            && let Ok(encoded) = encode_name(&name.fqdn)
+        {
             out.option(opt::CLIENT_FQDN, &[&name.flags.to_be_bytes()[3..], &encoded].concat())?;
         }
-        latest.relay.iter().try_for_each(|relay| self.write_relays(relay, out))?;
+        if let Some(relay) = &latest.relay {
+            self.write_relays(relay, out)?;
+        }
         out.end_option()
     }
 
@@ -119,12 +119,9 @@ impl ResponseEncoder<'_> {
         let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return Ok(()) };
         let levels = chain.levels();
         for code in RELAY_OPTIONS.into_iter().filter(|code| self.includes_option(*code)) {
-            levels
-                .iter()
-                .rev()
-                .find_map(|level| level.options.first(code))
-                .iter()
-                .try_for_each(|data| out.option(code, data))?;
+            if let Some(data) = levels.iter().rev().find_map(|level| level.options.first(code)) {
+                out.option(code, data)?;
+            }
         }
         // Leases written by the first release lack the relay's address.
         let source = <[u8; 16]>::try_from(&relay.source_address[..]).unwrap_or_default();
@@ -138,12 +135,15 @@ impl ResponseEncoder<'_> {
                 out.begin_option(opt::RELAY_MESSAGE)?;
             }
             out.relay_header(msg::RELAY_FORWARD, &level.header)?;
-            let mut kept = level
-                .options
-                .iter()
-                .filter(|option| option.code != opt::RELAY_MESSAGE && !self.withheld.contains(&option.code));
-            kept.try_for_each(|option| out.option(option.code, option.data))?;
+            for option in level.options.iter() {
+                if option.code != opt::RELAY_MESSAGE && !self.withheld.contains(&option.code) {
+                    out.option(option.code, option.data)?;
+                }
+            }
         }
-        levels.iter().try_for_each(|_| out.end_option())
+        for _ in levels {
+            out.end_option()?;
+        }
+        Ok(())
     }
 }

@@ -73,6 +73,8 @@ impl Leasequery {
 impl Drop for Leasequery {
     fn drop(&mut self) {
         // An ordinary drop would panic inside another runtime.
-        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
     }
 }

@@ -189,9 +189,11 @@ async fn bulk(
     let status = error
         .as_ref()
         .map(|error| if matches!(error, FeedError::NotConfigured(_)) { NO_LINK } else { NO_STORE });
-    match error.filter(|_| status == Some(NO_STORE)) {
-        Some(error) => handler.count(QueryOutcome::NoStore, connection.from, error),
-        None => handler.count(QueryOutcome::Answered, connection.from, ""),
+    match error {
+        Some(error) if status == Some(NO_STORE) => {
+            handler.count(QueryOutcome::NoStore, connection.from, error)
+        }
+        _ => handler.count(QueryOutcome::Answered, connection.from, ""),
     }
     let last = if kind == msg::LEASEQUERY_REPLY { kind } else { msg::LEASEQUERY_DONE };
     connection.enqueue(encoder, last, Content { status, unix_secs, ..Content::default() })?;

@@ -101,13 +101,19 @@ impl FrontendInterface {
     /// Applies this entry to an interface that it matches.
     pub(super) fn apply(&self, found: InterfaceHealth, network: Option<&Network>) -> Interface {
         let mut link = self.link.clone();
-        if let Some(network) = network.filter(|_| link.as_deref() == Some(Interface::ANY_LINK)) {
+        if let Some(network) = network
+            && link.as_deref() == Some(Interface::ANY_LINK)
+        {
             let attached = found
                 .addresses
                 .iter()
                 .find_map(|address| network.link_at(Prefix::address(address.to_bits())));
             // An interface that serves neither a link nor relays keeps the wildcard, and is reported as unserved.
-            link = attached.map(|link| link.name.clone()).or(link.filter(|_| !self.relays));
+            if let Some(attached) = attached {
+                link = Some(attached.name.clone());
+            } else if self.relays {
+                link = None;
+            }
         }
         Interface {
             index: found.index.map_or(0, NonZeroU32::get),

@@ -55,7 +55,9 @@ impl LinkLog {
                  otherwise raise the limit"
             );
         }
-        entries.iter().for_each(|entry| log_registration(entry, network));
+        for entry in &entries {
+            log_registration(entry, network);
+        }
         if left_out > 0 {
             tracing::info!(
                 event = "registrations_left_out",

@@ -255,7 +255,9 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
         match acquire(&lock_path) {
             Ok(lock) => {
                 let is_new = lock.proof().generation == 1;
-                match lock_path::why_ephemeral(&lock_path, &environment).filter(|_| is_new) {
+                let why_ephemeral =
+                    if is_new { lock_path::why_ephemeral(&lock_path, &environment) } else { None };
+                match why_ephemeral {
                     // Log reference: The lock file was just created, in a directory that systemd may remove.
                     // This is expected on the first start. If it recurs, set `lock_file` to a path that
                     // survives restarts.

@@ -310,10 +310,12 @@ impl Reporter {
             self.exhausted.insert(pool);
         }
         let autonomous = pools_where(|pool| !pool.autonomy_left.is_zero());
-        let ended = autonomy_ended(&self.autonomous, &autonomous, network);
         // While the store is reachable, autonomy ends only if this frontend is drained or leaves the relationship,
         // which is logged separately.
-        for pool in ended.into_iter().filter(|_| !status.is_connected && engine.is_configured()) {
+        let is_outage = !status.is_connected && engine.is_configured();
+        let ended =
+            if is_outage { autonomy_ended(&self.autonomous, &autonomous, network) } else { Vec::new() };
+        for pool in ended {
             // Log reference: A pool's autonomy has expired. No new leases are assigned, and renewals are
             // limited to the lifetime acknowledged by the store. Bring the store back, or run
             // `leasehold recover` if its data is lost.

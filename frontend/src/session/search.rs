@@ -74,8 +74,8 @@ impl LeaderSearch {
         if let Some(redirect) = self.redirect.take() {
             return Step::Try(redirect);
         }
-        if let Some(store) =
-            self.stores.get(self.cursor).filter(|_| self.tried_this_round < self.stores.len())
+        if self.tried_this_round < self.stores.len()
+            && let Some(store) = self.stores.get(self.cursor)
         {
             self.tried_this_round += 1;
             self.cursor = (self.cursor + 1) % self.stores.len();

@@ -36,7 +36,9 @@ fn every_datagram_of_many_batches_is_answered_once() {
     for number in 0..COUNT {
         client.send_to(&number.to_be_bytes(), server.address).unwrap();
         if number % IN_FLIGHT == IN_FLIGHT - 1 {
-            (0..IN_FLIGHT).for_each(|_| assert!(answered.insert(receive(&client).0), "answered twice"));
+            for _ in 0..IN_FLIGHT {
+                assert!(answered.insert(receive(&client).0), "answered twice");
+            }
         }
     }
     assert_eq!(answered, (0..COUNT).map(|n| n.to_be_bytes().to_vec()).collect());
@@ -168,7 +170,9 @@ impl PacketHandler for Ticker {
     fn handle(&mut self, _: LocalTime, _: &Received<'_>, _: &mut Outbox) {}
 
     fn tick(&mut self, now: LocalTime, _: &mut Outbox) {
-        self.inbox.try_iter().for_each(|number| self.outbox.send(number).unwrap());
+        for number in self.inbox.try_iter() {
+            self.outbox.send(number).unwrap();
+        }
         if self.deadlines_left > 0 && now >= self.deadline {
             self.reached.send((self.deadline, now)).unwrap();
             self.deadlines_left -= 1;

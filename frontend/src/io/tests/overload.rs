@@ -59,9 +59,9 @@ fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>
     // The tick after the first datagram blocks on the gate.
     client.send_to(b"first", server.address).unwrap();
     assert_eq!(rounds_rx.recv_timeout(TIMEOUT).unwrap(), [b"first".to_vec()]);
-    datagrams
-        .iter()
-        .for_each(|bytes| assert_eq!(client.send_to(bytes, server.address).unwrap(), bytes.len()));
+    for bytes in datagrams {
+        assert_eq!(client.send_to(bytes, server.address).unwrap(), bytes.len());
+    }
     open.send(()).unwrap();
     let sent = datagrams.len() as u64 + 1;
     wait_until("each datagram is handled, or superseded", || {

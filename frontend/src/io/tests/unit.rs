@@ -70,7 +70,12 @@ fn outbox_refuses_and_counts_replies_over_limits() {
     out.clear();
     let large = vec![0; 60_000];
     let fitting = BYTES_MAX / large.len();
-    let taken = (0..fitting + 5).filter(|_| out.push(&large, path())).count();
+    let mut taken = 0;
+    for _ in 0..fitting + 5 {
+        if out.push(&large, path()) {
+            taken += 1;
+        }
+    }
     assert_eq!((taken, out.take_refused()), (fitting, 5));
 }
 
