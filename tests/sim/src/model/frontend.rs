@@ -25,7 +25,10 @@ impl World {
         let process = self.sessions[s].process.as_mut()?;
         let promise = process.promise(config, now, 0)?;
         let old = process.records[address];
-        let carried = old.filter(|_| config.has(Sabotage::AckCarriedOver)).map_or(0, |r| r.acked_until);
+        let carried = match old {
+            Some(old) if config.has(Sabotage::AckCarriedOver) => old.acked_until,
+            _ => 0,
+        };
         let promise = if carried > 0 { process.promise(config, now, carried)? } else { promise };
         process.records[address] = Some(Record {
             client,

@@ -5,7 +5,7 @@
 //! in both.
 
 use super::config::{Config, Sabotage};
-use super::state::{ADDRESSES, CLIENTS, Event, Lease, LeaseState, Record, Session, World};
+use super::state::{ADDRESSES, CLIENTS, Event, Lease, LeaseState, Session, World};
 use super::working_set::WorkingSet;
 use smallvec::SmallVec;
 use std::cmp::Ordering;
@@ -184,7 +184,9 @@ impl World {
         let other = |client: &mut u8| *client = 1 - *client;
         self.held_until.swap(0, CLIENTS - 1);
         self.ever_held.swap(0, CLIENTS - 1);
-        self.leases.iter_mut().flatten().for_each(|l| other(&mut l.client));
+        for lease in self.leases.iter_mut().flatten() {
+            other(&mut lease.client);
+        }
         for entry in &mut self.log {
             if let Event::Lease { lease, .. } = &mut entry.event {
                 other(&mut lease.client);
@@ -196,8 +198,12 @@ impl World {
             other(&mut update.client);
         }
         for process in self.sessions.iter_mut().filter_map(|s| s.process.as_mut()) {
-            process.records.iter_mut().flatten().for_each(|r: &mut Record| other(&mut r.client));
-            process.claims.iter_mut().flatten().for_each(other);
+            for record in process.records.iter_mut().flatten() {
+                other(&mut record.client);
+            }
+            for client in process.claims.iter_mut().flatten() {
+                other(client);
+            }
         }
     }
 
@@ -205,8 +211,12 @@ impl World {
         let other = |address: &mut u8| *address = 1 - *address;
         self.ranges.swap(0, 1);
         self.leases.swap(0, 1);
-        self.held_until.iter_mut().for_each(|held| held.swap(0, 1));
-        self.ever_held.iter_mut().for_each(|held| held.swap(0, 1));
+        for held in &mut self.held_until {
+            held.swap(0, 1);
+        }
+        for held in &mut self.ever_held {
+            held.swap(0, 1);
+        }
         for entry in &mut self.log {
             match &mut entry.event {
                 Event::Lease { address, .. } | Event::Range { address, .. } => other(address),
@@ -217,7 +227,9 @@ impl World {
         let copied = self.copy.as_mut().map(|(_, batch)| batch);
         for batch in self.sessions.iter_mut().flat_map(Session::batches_mut).chain(copied) {
             batch.updates.swap(0, 1);
-            batch.wants.iter_mut().for_each(other);
+            if let Some(address) = &mut batch.wants {
+                other(address);
+            }
         }
         for process in self.sessions.iter_mut().filter_map(|s| s.process.as_mut()) {
             process.owns.swap(0, 1);
@@ -227,7 +239,9 @@ impl World {
         for set in self.sessions.iter_mut().filter_map(|s| s.working_set.as_mut()) {
             set.added_for.swap(0, 1);
             set.synced.ranges.swap(0, 1);
-            set.writing.iter_mut().for_each(|listing| listing.ranges.swap(0, 1));
+            if let Some(listing) = &mut set.writing {
+                listing.ranges.swap(0, 1);
+            }
         }
     }
 }
@@ -236,13 +250,18 @@ impl Session {
     /// Discards files that nothing will read, and counts versions of the working set from the synced one.
     fn clear_irrelevant_files(&mut self, config: &Config) {
         if self.process.is_none() {
-            self.journal.take_if(|journal| self.closed || !journal.is_usable(config.sabotage));
+            if self.closed || self.journal.as_ref().is_some_and(|journal| !journal.is_usable(config.sabotage))
+            {
+                self.journal = None;
+            }
             if let Some(journal) = self.journal.as_mut() {
                 journal.failed = None;
             }
             if self.superseded || self.closed {
                 self.working_set = None;
-                self.sent.iter_mut().for_each(|batch| batch.version = 0);
+                for batch in &mut self.sent {
+                    batch.version = 0;
+                }
             }
         }
         let Some(set) = self.working_set.as_mut() else { return };
@@ -254,8 +273,14 @@ impl Session {
         rebase(&mut set.required);
         rebase(&mut set.answered);
         rebase(&mut set.synced.version);
-        set.writing.iter_mut().for_each(|listing| rebase(&mut listing.version));
-        set.added_for.iter_mut().flatten().for_each(rebase);
-        self.sent.iter_mut().for_each(|batch| rebase(&mut batch.version));
+        if let Some(listing) = &mut set.writing {
+            rebase(&mut listing.version);
+        }
+        for version in set.added_for.iter_mut().flatten() {
+            rebase(version);
+        }
+        for batch in &mut self.sent {
+            rebase(&mut batch.version);
+        }
     }
 }

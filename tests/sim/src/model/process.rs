@@ -84,20 +84,22 @@ impl Process {
         only_acks: bool,
     ) -> Batch {
         let mut updates = [None; ADDRESSES];
-        for (address, update) in updates.iter_mut().enumerate().filter(|_| !only_acks) {
-            *update = self.records[address].as_mut().and_then(Record::next_update);
-            if update.is_some() {
-                continue;
+        if !only_acks {
+            for (address, update) in updates.iter_mut().enumerate() {
+                *update = self.records[address].as_mut().and_then(Record::next_update);
+                if update.is_some() {
+                    continue;
+                }
+                let claim = self.claims[address].take();
+                *update = claim.zip(self.promise(config, now, 0)).map(|(client, promise)| Update {
+                    kind: Kind::Adopt,
+                    client,
+                    valid_until: promise.valid_until,
+                    ack_until: promise.ack_until,
+                    base: 0,
+                    skips: 0,
+                });
             }
-            let claim = self.claims[address].take();
-            *update = claim.zip(self.promise(config, now, 0)).map(|(client, promise)| Update {
-                kind: Kind::Adopt,
-                client,
-                valid_until: promise.valid_until,
-                ack_until: promise.ack_until,
-                base: 0,
-                skips: 0,
-            });
         }
         self.owes_ack = false;
         self.sent_this_tick = true;

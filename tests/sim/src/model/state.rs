@@ -258,7 +258,9 @@ impl World {
             }
         }
         if config.granted {
-            world.ranges.iter_mut().for_each(|r| r.owner = Some(0));
+            for r in &mut world.ranges {
+                r.owner = Some(0);
+            }
         }
         world
     }

@@ -148,7 +148,7 @@ impl Client {
             let mut w = Writer::new(&mut out, 1400);
             w.message(kind, TransactionId([a, b, c]))?;
             w.option(opt::CLIENT_ID, &self.duid)?;
-            if let Some(server) = self.server.as_ref().filter(|_| with_server) {
+            if with_server && let Some(server) = &self.server {
                 w.option(opt::SERVER_ID, server)?;
             }
             w.option_u16(opt::ELAPSED_TIME, u16::try_from(elapsed.as_millis() / 10).unwrap_or(u16::MAX))?;

@@ -134,7 +134,9 @@ impl Pair {
     #[must_use]
     pub fn serving(network: v1::Network, frontends: &[&str]) -> Self {
         let mut pair = Self::new(network);
-        frontends.iter().for_each(|f| pair.start(f));
+        for f in frontends {
+            pair.start(f);
+        }
         pair.advance(Duration::from_secs(3));
         pair
     }
@@ -232,7 +234,9 @@ impl Pair {
         self.store_up = up;
         if !up {
             let names: Vec<String> = self.fronts.keys().cloned().collect();
-            names.iter().for_each(|n| self.disconnect(n));
+            for n in &names {
+                self.disconnect(n);
+            }
         }
     }
 
@@ -412,8 +416,10 @@ impl Pair {
         let may_send = now < front.engine.send_before();
         let replies = std::mem::take(&mut front.sink.replies);
         let connection = front.connection;
-        for (to, bytes) in replies.into_iter().filter(|_| may_send) {
-            self.replies.push(SentReply { by: name.to_owned(), at: now, to: to.address, bytes });
+        if may_send {
+            for (to, bytes) in replies {
+                self.replies.push(SentReply { by: name.to_owned(), at: now, to: to.address, bytes });
+            }
         }
         let Some(id) = connection else { return };
         for mut message in out {

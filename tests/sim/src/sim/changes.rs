@@ -26,7 +26,9 @@ pub(super) fn change(
     match choice {
         0 => {
             let removed = network.pools.remove(pool).name;
-            network.relationships.iter_mut().for_each(|r| r.pools.retain(|p| *p != removed));
+            for r in &mut network.relationships {
+                r.pools.retain(|p| *p != removed);
+            }
             "a pool is removed"
         }
         1 => {
@@ -44,7 +46,9 @@ pub(super) fn change(
         }
         4 if network.relationships.len() > 1 => {
             let name = network.pools[pool].name.clone();
-            network.relationships.iter_mut().for_each(|r| r.pools.retain(|p| *p != name));
+            for r in &mut network.relationships {
+                r.pools.retain(|p| *p != name);
+            }
             network.relationships[relationship].pools.push(name);
             "a pool is moved"
         }
@@ -75,7 +79,9 @@ pub(super) fn change(
             let old = network.pools[pool].name.clone();
             let new = old.strip_suffix("-new").map_or_else(|| format!("{old}-new"), str::to_owned);
             let listed = network.relationships.iter_mut().flat_map(|r| &mut r.pools);
-            listed.filter(|name| **name == old).for_each(|name| name.clone_from(&new));
+            for name in listed.filter(|name| **name == old) {
+                name.clone_from(&new);
+            }
             network.pools[pool].name = new;
             "a pool is renamed"
         }

@@ -77,10 +77,10 @@ impl World {
     /// Records the ranges that a process returns.
     pub(super) fn record_returned(&mut self, slot: usize, batch: UpdateSeq, returned: &[RangeId]) {
         let claims = &mut self.fronts[slot].claims;
-        returned.iter().for_each(|range| {
+        for range in returned {
             claims.ranges.remove(range);
             claims.returned.insert(*range, batch);
-        });
+        }
     }
 
     /// Resets the claims for a new process.
@@ -109,14 +109,11 @@ impl World {
                 let (first, last) = pool.geometry.slots_of(record.range.index)?;
                 Some((pool.geometry.prefix_at(first).bits(), pool.geometry.prefix_at(last).last_bits()))
             });
-            match bounds.filter(|_| is_owned) {
-                Some(bounds) => {
-                    self.fronts[slot].claims.ranges.insert(record.range, bounds);
-                    self.check_claim(slot, record.range, bounds);
-                }
-                None => {
-                    self.fronts[slot].claims.ranges.remove(&record.range);
-                }
+            if is_owned && let Some(bounds) = bounds {
+                self.fronts[slot].claims.ranges.insert(record.range, bounds);
+                self.check_claim(slot, record.range, bounds);
+            } else {
+                self.fronts[slot].claims.ranges.remove(&record.range);
             }
         }
     }

@@ -335,7 +335,9 @@ impl World {
                 self.counts.client_reboots += 1;
                 trace!(self, "client {number} reboots");
                 let client = &mut self.clients[number];
-                client.associations.iter_mut().for_each(|a| a.leases.clear());
+                for a in &mut client.associations {
+                    a.leases.clear();
+                }
                 client.keys.clear();
                 client.exchange = None;
                 client.state = ClientState::Away(now + away);

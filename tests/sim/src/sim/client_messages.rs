@@ -70,7 +70,9 @@ impl World {
             let mut w = Writer::new(&mut out, MESSAGE_MAX);
             w.message(exchange.message, TransactionId(exchange.xid))?;
             w.option(opt::CLIENT_ID, &client.duid)?;
-            if let Some(server) = client.server.as_ref().filter(|_| exchange.with_server) {
+            if exchange.with_server
+                && let Some(server) = &client.server
+            {
                 w.option(opt::SERVER_ID, server)?;
             }
             let elapsed = match client.plan.quirk {

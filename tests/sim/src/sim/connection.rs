@@ -300,11 +300,15 @@ impl World {
             let (slot, node) = (connection.slot, connection.node);
             if !self.connections.is_cut_up(slot, node) {
                 let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.up.held));
-                held.unwrap_or_default().into_iter().for_each(|bytes| self.deliver_up(id, bytes));
+                for bytes in held.unwrap_or_default() {
+                    self.deliver_up(id, bytes);
+                }
             }
             if !self.connections.is_cut_down(slot, node) {
                 let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.down.held));
-                held.unwrap_or_default().into_iter().for_each(|bytes| self.deliver_down(id, bytes));
+                for bytes in held.unwrap_or_default() {
+                    self.deliver_down(id, bytes);
+                }
             }
         }
     }

@@ -128,7 +128,9 @@ impl Plan {
     /// Under client churn, one frontend serves for 40 seconds after being disconnected, and then its partner takes
     /// over. Returns the takeover time.
     fn disconnect_under_churn(&mut self, rng: &mut SmallRng) -> Nanos {
-        self.clients.iter_mut().for_each(|c| c.churn_percent = 50);
+        for c in &mut self.clients {
+            c.churn_percent = 50;
+        }
         let at = WARMED_UP + rng.random_range(0..secs(10));
         self.during(at, at + secs(100), cut(SERVING, true, true));
         self.during(0, at + secs(40), client_cut(OTHER));
@@ -156,7 +158,9 @@ impl Plan {
         let setup = Setup { clients: 20, addresses: 8, valid_secs: 40, mclt_secs: 40, autonomy_secs: 200 };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.network_conditions = (0.0, 0.0, rng.random_range(0.5..0.9));
-        plan.clients.iter_mut().for_each(|c| c.churn_percent = 60);
+        for c in &mut plan.clients {
+            c.churn_percent = 60;
+        }
         plan.during(0, Nanos::MAX, client_cut(OTHER));
         plan.faults_for = secs(900);
         plan
@@ -229,7 +233,9 @@ impl Plan {
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.network.relationships[0].answering = v1::Answering::Any.into();
         plan.network.pools[0].preferred_lifetime_secs = 40;
-        plan.clients.iter_mut().for_each(|c| c.rapid_commit = true);
+        for c in &mut plan.clients {
+            c.rapid_commit = true;
+        }
         plan.faults_for = secs(300);
         plan.settling_for = secs(60);
         plan.healing_for = secs(300);
@@ -245,7 +251,9 @@ impl Plan {
         let setup = Setup { clients: 16, addresses: 8, valid_secs: 60, mclt_secs: 60, autonomy_secs: 300 };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.network.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
-        plan.clients.iter_mut().for_each(|c| c.churn_percent = 50);
+        for c in &mut plan.clients {
+            c.churn_percent = 50;
+        }
         plan.during(secs(20), Nanos::MAX, Fault::StoreSlow { slot: SERVING, duration: secs(10) });
         plan.faults_for = secs(900);
         let mut at = secs(30);

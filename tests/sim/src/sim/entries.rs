@@ -25,7 +25,9 @@ impl World {
         let mut update_counts: BTreeMap<Prefix, u32> = BTreeMap::new();
         for command in &batch.commands {
             if let Some(session) = command.session_batch() {
-                session.updates.iter().for_each(|u| *update_counts.entry(u.prefix).or_default() += 1);
+                for u in &session.updates {
+                    *update_counts.entry(u.prefix).or_default() += 1;
+                }
             }
         }
         for command in &batch.commands {
@@ -89,7 +91,9 @@ impl World {
                 self.counts.journal_updates += batch.updates.len() as u64;
             }
             if let Some(session) = command.session_batch() {
-                session.updates.iter().for_each(|u| self.record_acknowledged(u));
+                for u in &session.updates {
+                    self.record_acknowledged(u);
+                }
             }
         }
         self.check_quarantines();

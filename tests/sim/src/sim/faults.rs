@@ -204,7 +204,9 @@ impl World {
             }
             Fault::StoreCut { slot, up, down } => {
                 self.counts.frontend_store_partitions += 1;
-                (0..self.store.nodes.len()).for_each(|node| self.change_cut(slot, node, up, down, true));
+                for node in 0..self.store.nodes.len() {
+                    self.change_cut(slot, node, up, down, true);
+                }
                 self.maybe_declare(slot / 2, false);
             }
             Fault::NodeCut { slot, node } => {
@@ -268,7 +270,9 @@ impl World {
                 }
             }
             Fault::StoreCut { slot, up, down } => {
-                (0..self.store.nodes.len()).for_each(|node| self.change_cut(slot, node, up, down, false));
+                for node in 0..self.store.nodes.len() {
+                    self.change_cut(slot, node, up, down, false);
+                }
                 self.release_held();
             }
             Fault::NodeCut { slot, node } => {
@@ -348,7 +352,9 @@ impl World {
 
     /// Has the operator set the autonomy of all pools.
     pub(super) fn set_autonomy(&mut self, secs: u64) {
-        self.operator.network.pools.iter_mut().for_each(|pool| pool.autonomy_ms = secs * 1000);
+        for pool in &mut self.operator.network.pools {
+            pool.autonomy_ms = secs * 1000;
+        }
         self.submit_network();
     }
 

@@ -69,7 +69,9 @@ impl World {
                     .or_else(|| self.check_lease(slot, &duid, ia.kind, ia.iaid, prefix, lease.valid_secs));
             }
         }
-        if let Some(violation) = violation.filter(|_| !self.is_overridden(slot)) {
+        if let Some(violation) = violation
+            && !self.is_overridden(slot)
+        {
             self.fail(format!("frontend {slot} {violation}"));
         }
     }
@@ -145,7 +147,8 @@ impl World {
         let slack = front.clock_lag;
         let lead = lead.map(|l| l.saturating_add(slack));
         // A remaining lifetime can also be delayed by the commit of another lease in the same Reply.
-        let waited = networks.flat_map(|n| &n.pools).map(commit_wait).max().filter(|_| record.is_some());
+        let waited =
+            if record.is_some() { networks.flat_map(|n| &n.pools).map(commit_wait).max() } else { None };
         let left = left.saturating_add(slack + waited.unwrap_or_default());
         match lead {
             None if valid > left => Some(format!("leases {prefix}, which is in no pool of that kind")),

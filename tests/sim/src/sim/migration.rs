@@ -48,7 +48,9 @@ impl World {
         let mut rng = SmallRng::seed_from_u64(!self.plan.seed ^ STREAM);
         let rehearsed = self.draw_old_leases(&mut rng, 1..20);
         self.old_leases = self.draw_old_leases(&mut rng, 30..900);
-        self.old_leases.clone().into_iter().for_each(|lease| self.assign_old_lease(lease));
+        for lease in self.old_leases.clone() {
+            self.assign_old_lease(lease);
+        }
         for host in self.draw_first_hosts(&mut rng) {
             self.assign_old_fixed_leases(
                 &Host::try_from(&host).expect("generated prefixes are valid"),
@@ -125,9 +127,7 @@ impl World {
         for &prefix in &host.fixed {
             let is_free = self.old_leases.iter().all(|lease| !lease.prefix.overlaps(prefix));
             let mut ias = self.clients[client].associations.iter();
-            if let Some(ia) =
-                ias.find(|ia| ia.kind == prefix.kind() && ia.leases.is_empty()).filter(|_| is_free)
-            {
+            if is_free && let Some(ia) = ias.find(|ia| ia.kind == prefix.kind() && ia.leases.is_empty()) {
                 let owner = Owner { client, kind: ia.kind, iaid: ia.iaid };
                 let lease = OldLease {
                     owner,
@@ -145,8 +145,11 @@ impl World {
         let now = self.clients[owner.client].clock.local(self.now);
         let (until, until_true) = self.client_expiry(owner.client, now, valid_secs);
         let client = &mut self.clients[owner.client];
-        let is_match = |ia: &&mut super::client::Association| (ia.kind, ia.iaid) == (owner.kind, owner.iaid);
-        client.associations.iter_mut().filter(is_match).for_each(|ia| ia.leases.push((prefix, until)));
+        for ia in &mut client.associations {
+            if (ia.kind, ia.iaid) == (owner.kind, owner.iaid) {
+                ia.leases.push((prefix, until));
+            }
+        }
         // The client does not have the new server's DUID, so it rebinds.
         client.t2 = client.t2.min(now + Duration::from_secs(u64::from(valid_secs) / 2));
         client.state = ClientState::Bound;

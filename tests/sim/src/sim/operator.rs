@@ -143,7 +143,9 @@ impl World {
             });
         }
         let drained: Vec<FrontendId> = self.store.reference.draining().cloned().collect();
-        drained.into_iter().for_each(|frontend| self.submit(Command::Drain { frontend, on: false }));
+        for frontend in drained {
+            self.submit(Command::Drain { frontend, on: false });
+        }
         self.lift_quarantines();
     }
 

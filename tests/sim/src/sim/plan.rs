@@ -200,7 +200,9 @@ impl Plan {
     /// In one run in four, a Renew at T1 is still within the pools' `cache_threshold`.
     fn with_caching(mut self) -> Self {
         let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368).random_bool(0.25).then_some(550);
-        self.network.pools.iter_mut().for_each(|pool| pool.cache_permille = threshold);
+        for pool in &mut self.network.pools {
+            pool.cache_permille = threshold;
+        }
         self
     }
 
@@ -208,7 +210,9 @@ impl Plan {
     fn with_free_lease_limit(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x666f_7267);
         let kept = rng.random_bool(0.5).then(|| rng.random_range(1..6));
-        self.network.pools.iter_mut().for_each(|pool| pool.free_leases_kept = kept);
+        for pool in &mut self.network.pools {
+            pool.free_leases_kept = kept;
+        }
         self
     }
 
@@ -296,7 +300,9 @@ impl Plan {
         self.fault_gap = 0;
         self.network_conditions = (0.0, 0.0, 0.0);
         self.operator = Operator::Quiet;
-        self.clients.iter_mut().for_each(|c| c.quirk = Quirk::None);
+        for c in &mut self.clients {
+            c.quirk = Quirk::None;
+        }
         self
     }
 

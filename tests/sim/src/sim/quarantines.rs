@@ -79,7 +79,9 @@ impl World {
         let held = held.filter(|lease| lease.state == LeaseState::Abandoned);
         let requests: Vec<Command> =
             held.map(|lease| quarantine_command(&lease, QuarantineAction::Lift)).collect();
-        requests.into_iter().for_each(|request| self.submit(request));
+        for request in requests {
+            self.submit(request);
+        }
     }
 
     /// Records the outcome of a request.

@@ -89,7 +89,9 @@ impl World {
         let client = &mut self.clients[number];
         client.associations = to;
         let leases = client.associations.iter_mut().flat_map(|a: &mut Association| &mut a.leases);
-        leases.for_each(|lease| lease.1 = now + ROLLBACK_LIFETIME);
+        for lease in leases {
+            lease.1 = now + ROLLBACK_LIFETIME;
+        }
         client.t2 = now + ROLLBACK_LIFETIME / 2;
         self.counts.rollbacks += 1;
         trace!(self, "client {number} is rolled back");

@@ -150,7 +150,10 @@ impl World {
         let commit_wait = self.plan.flavour == Flavour::CommitWait;
         let since = if commit_wait { 0 } else { front.requests_read_before };
         let own_time = front.engine.cluster_time_at_most(front.clock.local(self.now)).or(front.bound_before);
-        let now = own_time.filter(|_| !self.shares_history(slot)).unwrap_or(self.store.reference.time());
+        let now = match own_time {
+            Some(time) if !self.shares_history(slot) => time,
+            _ => self.store.reference.time(),
+        };
         let behind = ClusterTime::ZERO + now.saturating_since(ClusterTime::ZERO + BEHIND_MAX);
         // The frontend may not know yet that the cluster was restored.
         let newest = self.disasters.incarnation_max.max(1);

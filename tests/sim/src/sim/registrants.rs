@@ -210,7 +210,10 @@ impl World {
             let settled = self.healed_at.is_some_and(|at| last.at > at + self.plan.settling_for);
             let alone = last.before.is_none_or(|before| before + SETTLES_WITHIN < last.at);
             let is_checked = settled && alone && last.at + SETTLES_WITHIN < self.now;
-            let index = last.answered.filter(|_| is_checked && !self.is_shared(last.client))?;
+            let index = last.answered?;
+            if !is_checked || self.is_shared(last.client) {
+                return None;
+            }
             let unexpired = last.at + secs(u64::from(last.valid_secs)) > self.now + SETTLES_WITHIN;
             let duid = &self.clients[last.client].duid;
             let stored = machine.registration(*address).is_some_and(|r| r.duid.as_bytes() == duid);

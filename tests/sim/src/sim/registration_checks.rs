@@ -60,7 +60,9 @@ impl World {
             // Its state may be stale. The reload lists the registrations that still exist.
             FromStore::Welcome(welcome) if !welcome.resumed => registered.known.clear(),
             FromStore::Load(chunk) => {
-                chunk.registrations.iter().for_each(|registration| registered.apply(registration))
+                for registration in &chunk.registrations {
+                    registered.apply(registration);
+                }
             }
             FromStore::Entry(entry) => {
                 for event in &entry.events {

@@ -26,8 +26,10 @@ fn authentication(data: &[u8]) -> Option<Authentication> {
     let (header, rest) = data.split_first_chunk::<3>()?;
     let (replay, rest) = rest.split_first_chunk::<8>()?;
     let (kind, value) = rest.split_first()?;
-    let is_rkap = *header == HEADER;
-    let value = value.try_into().ok().filter(|_| is_rkap)?;
+    if *header != HEADER {
+        return None;
+    }
+    let value: AuthValue = value.try_into().ok()?;
     Some(Authentication { replay: u64::from_be_bytes(*replay), kind: *kind, value })
 }
 

@@ -280,7 +280,9 @@ impl World {
             })
             .collect();
         if plan.sabotage == Sabotage::SlowClientClocks {
-            clients.iter_mut().for_each(|c| c.clock = DriftClock::new(0, TRUE_RATE / 2));
+            for c in &mut clients {
+                c.clock = DriftClock::new(0, TRUE_RATE / 2);
+            }
         }
         Self {
             rng,

@@ -125,15 +125,21 @@ fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
     pair.configure(file.clone());
     pair.start("fe-c");
     pair.advance(Duration::from_secs(15));
-    clients.iter_mut().for_each(|client| drop(client.exchange(&mut pair, msg::REBIND, TIMEOUT)));
+    for client in &mut clients {
+        client.exchange(&mut pair, msg::REBIND, TIMEOUT);
+    }
     clients.extend(obtain(&mut pair, 10..20));
     let written = pair.machine.version(2).unwrap();
-    BOTH.iter().for_each(|name| pair.cut(name));
+    for name in BOTH {
+        pair.cut(name);
+    }
     restore(&mut pair, backup);
     assert_eq!(pair.machine.version(2), Some(written));
     assert_eq!(pair.machine.awaited_frontends().map(|name| name.as_str()).collect::<Vec<_>>(), BOTH);
     assert!(pair.machine.grants_held_until() > pair.machine.time() + Duration::from_secs(6000));
-    BOTH.iter().for_each(|name| pair.heal(name));
+    for name in BOTH {
+        pair.heal(name);
+    }
     pair.advance(TIMEOUT);
     assert!(pair.machine.pool_views().all(|pool| pool.restore_hold_until == ClusterTime::ZERO));
     let adopted = pair.machine.network().unwrap().to_wire().clone();
@@ -328,7 +334,9 @@ fn r11_addresses_that_were_freed_since_the_backup_are_assigned_again() {
         let mut clients = obtain(&mut pair, 0..size);
         pair.advance(TIMEOUT);
         let backup = pair.backup();
-        clients.drain(2..).for_each(|mut client| drop(client.exchange(&mut pair, msg::RELEASE, TIMEOUT)));
+        for mut client in clients.drain(2..) {
+            client.exchange(&mut pair, msg::RELEASE, TIMEOUT);
+        }
         pair.advance(TIMEOUT);
         pair.set_store_up(false);
         // The partner may have extended this one.
@@ -341,9 +349,13 @@ fn r11_addresses_that_were_freed_since_the_backup_are_assigned_again() {
 
 /// Restores the store, and restarts both frontends before they can hand over.
 fn restore_alone(pair: &mut Pair, rows: OldRows, options: RestoreOptions) {
-    BOTH.iter().for_each(|name| pair.crash(name));
+    for name in BOTH {
+        pair.crash(name);
+    }
     pair.restore(rows, options);
-    BOTH.iter().for_each(|name| pair.start(name));
+    for name in BOTH {
+        pair.start(name);
+    }
     pair.advance(TIMEOUT);
 }
 

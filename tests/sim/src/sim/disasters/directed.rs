@@ -66,7 +66,9 @@ impl Plan {
         let setup = Setup { clients: 40, addresses: 24, valid_secs: 100, mclt_secs: 20, autonomy_secs: 60 };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(5));
-        plan.clients.iter_mut().for_each(|client| client.churn_percent = 30);
+        for client in &mut plan.clients {
+            client.churn_percent = 30;
+        }
         let (cut_at, at) = (secs(5 + seed % 20), secs(450));
         plan.faults_for = at + secs(100);
         plan.during(cut_at, at + ms(1), cut(0, true, true));
@@ -86,7 +88,9 @@ impl Plan {
         let pool = &mut plan.network.pools[0];
         pool.last = (bound(&pool.first) + (1 << 60) - 1).to_be_bytes().to_vec();
         plan.expect_disasters(secs(5));
-        plan.clients.iter_mut().step_by(2).for_each(|client| client.churn_percent = 60);
+        for client in plan.clients.iter_mut().step_by(2) {
+            client.churn_percent = 60;
+        }
         plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
         plan.with_restart(0, DISASTER_AT).with_restart(1, DISASTER_AT)
     }

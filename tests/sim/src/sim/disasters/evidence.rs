@@ -24,7 +24,10 @@ impl Plan {
 
     /// The same applies to the other durations of a pool.
     pub(in crate::sim) fn limit_durations(&self, network: &mut v1::Network) {
-        for pool in network.pools.iter_mut().filter(|_| self.may_lose_settings()) {
+        if !self.may_lose_settings() {
+            return;
+        }
+        for pool in &mut network.pools {
             let Some(first) = self.network.pools.iter().find(|first| first.kind == pool.kind) else {
                 continue;
             };

@@ -40,7 +40,9 @@ impl Plan {
             let since = at - (rng.random_range(0..at.min(secs(900))) >> rng.random_range(0..4));
             self.draw_disaster(since, at, &mut rng);
             if rng.random_bool(0.7) {
-                (0..self.frontends.len()).for_each(|frontend| self.draw_fate(frontend, at, &mut rng));
+                for frontend in 0..self.frontends.len() {
+                    self.draw_fate(frontend, at, &mut rng);
+                }
             }
             let gap = [secs(4), secs(120), secs(1000), secs(2000)][rng.random_range(0..4)];
             at += self.disasters.recovery_delay + rng.random_range(0..gap);
@@ -56,7 +58,9 @@ impl Plan {
         let mut rng = SmallRng::seed_from_u64(!seed ^ STREAM);
         let flavours = [Alone, Auto, Balanced, Scarce, Scarce, Single, Three];
         let mut plan = Self::new(seed, flavours[rng.random_range(0..flavours.len())], Sabotage::None);
-        plan.clients.iter_mut().for_each(|client| client.churn_percent = 40);
+        for client in &mut plan.clients {
+            client.churn_percent = 40;
+        }
         (plan.operator, plan.fault_gap) = (Operator::Careful, rng.random_range(secs(60)..secs(300)));
         for _ in 0..rng.random_range(0..30) {
             let at = rng.random_range(0..plan.faults_for);
@@ -73,7 +77,9 @@ impl Plan {
         let mut rng = SmallRng::seed_from_u64(seed ^ STREAM);
         let flavours = [Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three];
         let mut plan = Self::quiet(seed, flavours[rng.random_range(0..flavours.len())]);
-        plan.clients.iter_mut().step_by(2).for_each(|client| client.churn_percent = 40);
+        for client in plan.clients.iter_mut().step_by(2) {
+            client.churn_percent = 40;
+        }
         let newcomer = ClientPlan { churn_percent: 0, ..plan.clients[0].clone() };
         plan.clients.extend([newcomer.clone(), newcomer]);
         // Hosts are edited until this time.
@@ -180,8 +186,12 @@ impl Plan {
     /// a quorum while the up-to-date nodes are down.
     pub(super) fn stale_quorum(&mut self, since: Nanos, at: Nanos, alone: std::ops::Range<Nanos>) {
         let reverted = self.nodes / 2;
-        (0..reverted).for_each(|node| self.during(since, alone.start, Fault::NodePartition { node }));
-        (reverted + 1..self.nodes).for_each(|node| self.during(at, alone.end, Fault::NodeCrash { node }));
+        for node in 0..reverted {
+            self.during(since, alone.start, Fault::NodePartition { node });
+        }
+        for node in reverted + 1..self.nodes {
+            self.during(at, alone.end, Fault::NodeCrash { node });
+        }
         self.script.push((at, Step::Inject(Fault::Disaster(Disaster::NodeReverted { node: reverted }))));
     }
 

@@ -114,7 +114,9 @@ impl World {
             let (mut node, is_first) = (Node::default(), survey.nodes.is_empty());
             (node.info.name, node.info.cluster) = (member.name.clone(), CLUSTER.to_owned());
             node.info.hellos = hellos.clone().collect();
-            if let Some(machine) = machine.as_ref().filter(|_| is_running || is_first) {
+            if (is_running || is_first)
+                && let Some(machine) = &machine
+            {
                 describe(&mut node, machine, member.raft_id, is_running && is_first);
                 node.info.members.clone_from(&members);
             }

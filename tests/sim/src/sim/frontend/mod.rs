@@ -277,7 +277,9 @@ impl World {
         // Check before sending: even if a Reply is dropped, the frontend has recorded its promise.
         let computed: Vec<Vec<u8>> =
             self.fronts[slot].sink.replies.iter().map(|(_, bytes)| bytes.clone()).collect();
-        computed.iter().for_each(|bytes| self.check_reply(slot, bytes));
+        for bytes in &computed {
+            self.check_reply(slot, bytes);
+        }
         if !self.fronts[slot].sink.replies.is_empty()
             && self.healed_at.is_none()
             && self.rng.random_bool(self.plan.send_stall_probability)

@@ -127,7 +127,9 @@ impl World {
                     let obstacles: Vec<_> = machine.obstacles_of(prefix).collect();
                     violations.push(format!("the reservation of {prefix} waits for {obstacles:?}"));
                 }
-            } else if let Some(key) = reservation.host.as_ref().filter(|_| age > RENEWED_WITHIN) {
+            } else if age > RENEWED_WITHIN
+                && let Some(key) = &reservation.host
+            {
                 match self.is_served(reservation, key) {
                     Some(true) => self.counts.fixed_held_at_end += 1,
                     Some(false) => violations.push(format!("the host of {prefix} does not have it")),

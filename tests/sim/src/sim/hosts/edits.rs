@@ -90,7 +90,7 @@ impl World {
             target.fixed,
             new.is_some()
         );
-        let file_host = new.take_if(|_| in_file);
+        let file_host = if in_file { new.take() } else { None };
         let store_hosts = self.store.reference.hosts_after("").filter(|host| conflicts(host, target));
         let removed = store_hosts.filter(|host| new.is_none() || host.name != target.name);
         self.submit(Command::RemoveHosts(removed.map(|host| host.name.to_string()).collect()));
@@ -107,7 +107,9 @@ impl World {
             let is_odd_address =
                 |fixed: &mut v1::Prefix| fixed.length_bits == 128 && fixed.address[15] % 2 == 1;
             host.suffixes = host.fixed.extract_if(.., is_odd_address).collect();
-            host.suffixes.iter_mut().for_each(|suffix| suffix.address[..8].fill(0));
+            for suffix in &mut host.suffixes {
+                suffix.address[..8].fill(0);
+            }
             self.submit(Command::PutHosts { hosts: vec![host], replace: true });
         }
     }

@@ -49,7 +49,9 @@ impl World {
                 }
             }
             FromStore::Load(chunk) => {
-                chunk.hosts.iter().for_each(|event| known.apply(now, event));
+                for event in &chunk.hosts {
+                    known.apply(now, event);
+                }
                 if chunk.hosts_done {
                     known.finish_load(now);
                 }

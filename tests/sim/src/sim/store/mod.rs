@@ -163,7 +163,9 @@ impl World {
         }
         let payload = CommandBatch::new(ClusterTime::ZERO, commands).encode().into();
         self.append_committed(payload, None);
-        self.store.nodes.iter_mut().for_each(|node| node.log_len = 1);
+        for node in &mut self.store.nodes {
+            node.log_len = 1;
+        }
         self.request_election(ms(10));
     }
 }

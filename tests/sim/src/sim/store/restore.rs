@@ -110,6 +110,8 @@ impl World {
     pub(in crate::sim) fn append_without_leader(&mut self, command: Command) {
         let payload = CommandBatch::new(ClusterTime::ZERO, vec![command]).encode().into();
         self.append_committed(payload, None);
-        self.store.nodes.iter_mut().for_each(|node| node.log_len = self.store.log.len());
+        for node in &mut self.store.nodes {
+            node.log_len = self.store.log.len();
+        }
     }
 }

@@ -162,8 +162,12 @@ fn r12_power_cut_closes_only_the_working_set() {
         pair.advance(secs(5));
         pair.set_store_up(false);
         clients.extend(serve(&mut pair, 41, 5));
-        frontends.iter().for_each(|name| cut_power(&mut pair, name));
-        frontends.iter().for_each(|name| restart(&mut pair, name));
+        for name in frontends {
+            cut_power(&mut pair, name);
+        }
+        for name in frontends {
+            restart(&mut pair, name);
+        }
         assert!((5..=10).contains(&closed_ranges(&pair)), "{}", closed_ranges(&pair));
         let new = leases(&serve(&mut pair, 1000, 300));
         assert!(new.len() >= 206 && new.is_disjoint(&leases(&clients)), "{}", new.len());

@@ -113,13 +113,19 @@ fn r2_a_released_prefix_stays_with_its_line_while_an_earlier_router_may_use_it()
 fn routers_with_one_duid_have_the_prefixes_of_their_own_lines() {
     let mut pair = site();
     let mut clones: Vec<_> = (1..=20).map(|number| router(number, &format!("p{number}"))).collect();
-    clones.iter_mut().for_each(|clone| clone.duid = vec![0, 3, 0, 1, 2, 2, 2, 2, 2, 2]);
+    for clone in &mut clones {
+        clone.duid = vec![0, 3, 0, 1, 2, 2, 2, 2, 2, 2];
+    }
     let prefixes: Vec<_> = clones.iter_mut().map(|clone| boot(&mut pair, clone)).collect();
     assert_eq!(BTreeSet::from_iter(&prefixes).len(), 20);
     pair.advance(secs(15));
-    clones.iter_mut().for_each(|clone| drop(assert_renews(&mut pair, clone)));
+    for clone in &mut clones {
+        assert_renews(&mut pair, clone);
+    }
     pair.advance(secs(1));
-    clones.iter().zip(prefixes).for_each(|(clone, prefix)| assert_recorded_for(&pair, prefix, clone));
+    for (clone, prefix) in clones.iter().zip(prefixes) {
+        assert_recorded_for(&pair, prefix, clone);
+    }
 }
 
 #[test]

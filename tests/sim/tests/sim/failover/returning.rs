@@ -81,7 +81,9 @@ fn the_owner_of_the_range_returns_a_free_prefix_without_the_store() {
         let (mut router, prefix) = served_by_secondary(&mut pair);
         release(&mut pair, &mut router);
         pair.advance(secs(1));
-        cut.iter().for_each(|name| pair.cut(name));
+        for name in cut {
+            pair.cut(name);
+        }
         pair.advance(secs(5));
         assert_eq!(boot(&mut pair, &mut router), prefix, "{cut:?}");
     }
@@ -144,7 +146,9 @@ fn only_the_owner_answers_a_request_just_after_a_partition() {
     let mut pair = site(4096);
     let mut client = Client::with_prefix(1);
     client.exchange(&mut pair, msg::SOLICIT, TIMEOUT).unwrap();
-    BOTH.iter().for_each(|name| pair.cut(name));
+    for name in BOTH {
+        pair.cut(name);
+    }
     pair.heal(B);
     pair.advance(secs(1));
     pair.take_replies();
