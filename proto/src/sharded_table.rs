@@ -112,7 +112,9 @@ impl<T> ShardedTable<T> {
 
     #[expect(clippy::disallowed_methods, reason = "`keep` cannot record the order")]
     pub fn retain(&mut self, keep: impl Fn(&T) -> bool) {
-        self.shards.iter_mut().for_each(|shard| shard.retain(|entry| keep(entry)));
+        for shard in self.shards.iter_mut() {
+            shard.retain(|entry| keep(entry));
+        }
         self.len = self.shards.iter().map(HashTable::len).sum();
     }
 }

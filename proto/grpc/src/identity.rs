@@ -153,7 +153,10 @@ impl Identity {
     /// The node that this viewer belongs to, and is revoked with.
     #[must_use]
     pub fn node(&self) -> Option<Self> {
-        let (role, name) = self.name.split_once('.').filter(|_| self.role == Role::Viewer)?;
+        if self.role != Role::Viewer {
+            return None;
+        }
+        let (role, name) = self.name.split_once('.')?;
         Self::new(self.cluster.as_str(), role.parse::<Role>().ok().filter(|role| role.is_node())?, name).ok()
     }
 }

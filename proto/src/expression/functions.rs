@@ -87,7 +87,9 @@ impl Function {
                     let Some((label, tail)) = tail.split_at_checked((*len).into()) else {
                         return Some(SmallVec::new());
                     };
-                    name.extend((!name.is_empty()).then_some(b'.'));
+                    if !name.is_empty() {
+                        name.push(b'.');
+                    }
                     name.extend(label.iter().map(u8::to_ascii_lowercase));
                     rest = tail;
                 }

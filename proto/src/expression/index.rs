@@ -84,7 +84,9 @@ impl ExpressionIndex {
         let outcome = self.fields.iter().try_for_each(|field| {
             evaluator.for_each_value(&field.value, field.each.as_ref(), |value| {
                 let positions = field.positions.get(value).map_or(&[][..], Vec::as_slice);
-                positions.iter().for_each(|at| candidates.insert(*at));
+                for at in positions {
+                    candidates.insert(*at);
+                }
                 positions.len()
             })
         });

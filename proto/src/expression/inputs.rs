@@ -41,8 +41,16 @@ fn add_value(value: &Value, inputs: &mut BTreeSet<Input>) {
         Value::Constant(_) | Value::Instance => {}
         Value::Path(path) => inputs.extend([input_of(path)]),
         Value::Packet(_) => inputs.extend([Input::Unrecorded]),
-        Value::Concat(values) => values.iter().for_each(|value| add_value(value, inputs)),
-        Value::Call(_, values) => values.iter().for_each(|value| add_value(value, inputs)),
+        Value::Concat(values) => {
+            for value in values.iter() {
+                add_value(value, inputs);
+            }
+        }
+        Value::Call(_, values) => {
+            for value in values.iter() {
+                add_value(value, inputs);
+            }
+        }
         Value::IfElse(parts) => {
             let (test, then, otherwise) = &**parts;
             add_test(test, inputs);
@@ -55,7 +63,11 @@ fn add_value(value: &Value, inputs: &mut BTreeSet<Input>) {
 fn add_test(test: &Test, inputs: &mut BTreeSet<Input>) {
     match test {
         Test::Not(test) => add_test(test, inputs),
-        Test::And(tests) | Test::Or(tests) => tests.iter().for_each(|test| add_test(test, inputs)),
+        Test::And(tests) | Test::Or(tests) => {
+            for test in tests.iter() {
+                add_test(test, inputs);
+            }
+        }
         Test::Atom(atom, _) => match &**atom {
             Atom::Always => {}
             Atom::Known(_) | Atom::Member(_) | Atom::Link(_) | Atom::Pool(_) => {

@@ -130,7 +130,10 @@ fn check_atom(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
         return (found != Some(outcome)).then(|| "is false for every message".to_owned());
     }
     // A `*` test with no instances is false regardless of the comparison.
-    let (value, constant) = equation(atom, outcome).filter(|_| outcome || !has_wildcard(atom))?;
+    if !outcome && has_wildcard(atom) {
+        return None;
+    }
+    let (value, constant) = equation(atom, outcome)?;
     let lengths = match (value, atom) {
         (Value::Instance, Atom::Compare { each: Some(path), .. }) => lengths_of(path.part),
         _ => lengths(value),

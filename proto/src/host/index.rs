@@ -131,7 +131,9 @@ mod tests {
             }
             if step % 3 == 0 {
                 index.remove(&host.key);
-                host.key.variants().for_each(|key| drop(model.remove(&key)));
+                for key in host.key.variants() {
+                    model.remove(&key);
+                }
             } else {
                 index.insert(&host, step);
                 model.extend(host.key.variants().map(|key| (key, (Arc::clone(&host), step))));

@@ -199,11 +199,16 @@ impl HostKey {
     pub fn fields(&self) -> KeyFields<'_> {
         let mut rest = self.as_bytes().get(1..).unwrap_or_default();
         std::array::from_fn(|at| {
-            let present = rest.split_first().filter(|_| self.shape() >> at & 1 == 1);
-            let split = present.and_then(|(len, after)| after.split_at_checked(usize::from(*len)));
-            let (value, after) = split.unwrap_or((&[], rest));
-            rest = after;
-            value
+            let is_present = self.shape() >> at & 1 == 1;
+            if is_present
+                && let Some((len, tail)) = rest.split_first()
+                && let Some((value, after)) = tail.split_at_checked(usize::from(*len))
+            {
+                rest = after;
+                value
+            } else {
+                &[][..]
+            }
         })
     }
 }

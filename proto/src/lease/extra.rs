@@ -87,7 +87,10 @@ impl<'a> Fields<'a> {
 
     #[inline]
     pub(super) fn relay(self) -> Option<RelayData<'a>> {
-        let (_, mut rest) = self.split_at_name().filter(|_| self.has(HAS_RELAY))?;
+        if !self.has(HAS_RELAY) {
+            return None;
+        }
+        let (_, mut rest) = self.split_at_name()?;
         let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
         let mut relay_source = None;
         if self.has(HAS_SOURCE) {
@@ -100,7 +103,10 @@ impl<'a> Fields<'a> {
 
     #[inline]
     pub(super) fn encoded_name(self) -> Option<&'a [u8]> {
-        self.split_at_name().filter(|_| self.has(HAS_NAME)).map(|(name, _)| name)
+        if !self.has(HAS_NAME) {
+            return None;
+        }
+        self.split_at_name().map(|(name, _)| name)
     }
 }
 

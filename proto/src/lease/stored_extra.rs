@@ -225,7 +225,9 @@ mod tests {
             for (relay, reconfigure, edits) in values {
                 let mut chain = vec![0; len];
                 for (at, len_bits, value) in edits {
-                    chain.iter_mut().skip(at).take(1 << len_bits).for_each(|byte| *byte = value);
+                    for byte in chain.iter_mut().skip(at).take(1 << len_bits) {
+                        *byte = value;
+                    }
                 }
                 let mut extra = relayed(relay, &chain, reconfigure);
                 if let Some(letter @ 1..) = chain.last() {

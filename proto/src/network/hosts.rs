@@ -124,7 +124,7 @@ impl Network {
     #[must_use]
     pub fn link_at(&self, prefix: Prefix) -> Option<&Link> {
         let (on_link, at) = self.indexes.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
-        self.links.get(*at).filter(|_| on_link.overlaps(prefix))
+        if on_link.overlaps(prefix) { self.links.get(*at) } else { None }
     }
 
     /// The on-link prefixes that lie in a prefix, each with its link.

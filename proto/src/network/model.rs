@@ -235,7 +235,7 @@ impl Network {
     /// The zone that has the AAAA record of a name.
     #[must_use]
     pub fn forward_zone(&self, fqdn: &str) -> Option<&v1::Zone> {
-        self.enclosing_zone(fqdn).filter(|_| !is_within(fqdn, REVERSE_TREE))
+        if is_within(fqdn, REVERSE_TREE) { None } else { self.enclosing_zone(fqdn) }
     }
 
     /// The zone that has the PTR record of an address.

@@ -233,6 +233,9 @@ pub(crate) const VENDOR_OPTS: u16 = 17;
 /// The leading enterprise number of a Vendor Class or Vendor Opts option.
 #[must_use]
 pub fn enterprise_of(code: u16, data: &[u8]) -> Option<u32> {
-    let bytes = data.first_chunk::<4>().filter(|_| matches!(code, VENDOR_CLASS | VENDOR_OPTS))?;
+    if !matches!(code, VENDOR_CLASS | VENDOR_OPTS) {
+        return None;
+    }
+    let bytes = data.first_chunk::<4>()?;
     Some(u32::from_be_bytes(*bytes))
 }

@@ -165,11 +165,13 @@ impl Dictionary {
     /// The type of one instance of an option in the catalogue. If the option has an enterprise number, the type
     /// describes the data after it.
     fn type_of(&self, entry: &Entry, enterprise: Option<u32>) -> Result<Cow<'_, Type>, String> {
-        let vendor = enterprise.filter(|_| entry.code == VENDOR_OPTS);
-        match vendor.and_then(|enterprise| self.vendor.get(&enterprise)) {
-            Some(ty) => Ok(Cow::Borrowed(ty)),
-            None => Type::parse(entry.ty).map(Cow::Owned),
+        if entry.code == VENDOR_OPTS
+            && let Some(enterprise) = enterprise
+            && let Some(ty) = self.vendor.get(&enterprise)
+        {
+            return Ok(Cow::Borrowed(ty));
         }
+        Type::parse(entry.ty).map(Cow::Owned)
     }
 
     /// The type of one instance of an option or vendor sub-option, after any enterprise number. `None` if it is unknown.

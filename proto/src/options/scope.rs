@@ -114,8 +114,9 @@ pub fn inherit_data<'a>(
 ) -> Option<Cow<'a, [u8]>> {
     let is_unset = |sub_option| unset.iter().any(|path| path.covers(key, sub_option));
     let is_replaced = own.is_some() && !(merge && key.0 == VENDOR_OPTS);
-    let Some(inherited) = inherited.filter(|_| !is_replaced && !is_unset(None)) else {
-        return own.map(Cow::Borrowed);
+    let inherited = match inherited {
+        Some(inherited) if !is_replaced && !is_unset(None) => inherited,
+        _ => return own.map(Cow::Borrowed),
     };
     let loses_sub_option =
         || key.0 == VENDOR_OPTS && sub_options(&inherited).any(|(code, _)| is_unset(Some(code)));
@@ -134,7 +135,9 @@ pub fn inherit_data<'a>(
             data.extend(bytes);
         }
     }
-    remaining.for_each(|(_, bytes)| data.extend(bytes));
+    for (_, bytes) in remaining {
+        data.extend(bytes);
+    }
     (own.is_some() || data.len() > size_of::<u32>()).then_some(Cow::Owned(data))
 }
 

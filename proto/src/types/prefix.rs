@@ -122,9 +122,11 @@ impl std::str::FromStr for Prefix {
         let (address, len_bits) = match text.split_once('/') {
             Some((address, len)) => {
                 // Check for digits, because `parse` would accept a sign.
-                let digits = len.bytes().all(|digit| digit.is_ascii_digit());
-                let len_bits = len.parse::<u32>().ok().filter(|_| digits);
-                (address, len_bits.ok_or_else(|| format!("`{len}` is not a prefix length"))?)
+                let is_digits = len.bytes().all(|digit| digit.is_ascii_digit());
+                match len.parse::<u32>() {
+                    Ok(len_bits) if is_digits => (address, len_bits),
+                    _ => return Err(format!("`{len}` is not a prefix length")),
+                }
             }
             None => (text, 128),
         };

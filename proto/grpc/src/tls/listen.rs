@@ -316,7 +316,7 @@ async fn handshake(
     let verified_with = tls.current();
     let is_join =
         start.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == JOIN_PROTOCOL));
-    if let Some(joins) = joins.filter(|_| is_join) {
+    if is_join && let Some(joins) = joins {
         let stream = start.into_stream(Arc::clone(&verified_with.join)).await.map_err(failed)?;
         return join::serve(stream, address, joins).await.map(|()| None).map_err(failed);
     }

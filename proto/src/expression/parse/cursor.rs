@@ -137,7 +137,10 @@ impl<'t> Cursor<'t> {
 
 /// Pads an odd number of digits with a leading zero.
 fn hex(digits: &str) -> Option<Vec<u8>> {
+    if digits.is_empty() {
+        return None;
+    }
     let digits: Vec<u32> = digits.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
     let bytes = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit));
-    bytes.map(|byte| u8::try_from(byte).ok()).collect::<Option<_>>().filter(|_| !digits.is_empty())
+    bytes.map(|byte| u8::try_from(byte).ok()).collect()
 }

@@ -342,10 +342,20 @@ fn extract_wildcards(value: &mut Value, wildcards: &mut Vec<Path>) {
             wildcards.push(path.clone());
             *value = Value::Instance;
         }
-        Value::Concat(values) => values.iter_mut().for_each(|value| extract_wildcards(value, wildcards)),
-        Value::Call(_, values) => values.iter_mut().for_each(|value| extract_wildcards(value, wildcards)),
+        Value::Concat(values) => {
+            for value in values.iter_mut() {
+                extract_wildcards(value, wildcards);
+            }
+        }
+        Value::Call(_, values) => {
+            for value in values.iter_mut() {
+                extract_wildcards(value, wildcards);
+            }
+        }
         Value::IfElse(parts) => {
-            [&mut parts.1, &mut parts.2].into_iter().for_each(|value| extract_wildcards(value, wildcards))
+            for value in [&mut parts.1, &mut parts.2] {
+                extract_wildcards(value, wildcards);
+            }
         }
         _ => {}
     }

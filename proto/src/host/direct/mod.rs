@@ -47,17 +47,20 @@ impl Host {
         let options = options.to_wire().map(|options| options.encode_to_vec()).unwrap_or_default();
         let values =
             [self.name.as_bytes(), duid, &options, link, link_layer, interface_id, remote_id, subscriber_id];
-        (1..)
-            .zip(values)
-            .filter(|(_, value)| !value.is_empty())
-            .for_each(|(field, value)| out.bytes(field, value));
-        self.fixed.iter().for_each(|prefix| out.prefix(9, *prefix));
+        for (field, value) in (1..).zip(values).filter(|(_, value)| !value.is_empty()) {
+            out.bytes(field, value);
+        }
+        for prefix in self.fixed.iter() {
+            out.prefix(9, *prefix);
+        }
         if !hostname.is_empty() {
             out.bytes(10, hostname.as_bytes());
         }
         out.number(11, lifetimes.preferred.map_or(0, Lifetime::to_wire));
         out.number(12, lifetimes.valid.map_or(0, Lifetime::to_wire));
-        classes.iter().for_each(|class| out.bytes(13, class.as_bytes()));
+        for class in classes.iter() {
+            out.bytes(13, class.as_bytes());
+        }
     }
 
     /// Decodes a stored [`v1::Host`].

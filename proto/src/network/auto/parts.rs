@@ -97,7 +97,11 @@ impl<'n> ActiveParts<'n> {
         }
         let count = relationships.iter().filter(|r| is_server_name(&r.name)).count();
         let mut parts: BTreeMap<_, Vec<OldPart>> = BTreeMap::new();
-        for old in before.filter(|_| count == names.len()).map_or(&[][..], |network| &network.pools) {
+        let old_pools = match before {
+            Some(network) if count == names.len() => &network.pools[..],
+            _ => &[],
+        };
+        for old in old_pools {
             if let (Ok((first, last)), Some(shard)) =
                 (convert::pool_bounds(old), shards.get(old.name.as_str()))
             {
@@ -133,7 +137,9 @@ impl<'n> ActiveParts<'n> {
 fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
     let fair_share = slots.div_ceil(servers as u128);
     let mut sizes = vec![0; servers];
-    parts.iter().for_each(|part| sizes[part.shard] += part.slots());
+    for part in parts.iter() {
+        sizes[part.shard] += part.slots();
+    }
     let (mut all, mut next) = (Vec::new(), 0);
     let end = Part { from: slots, to: slots, shard: 0, range_bits };
     for part in parts.iter().copied().chain([end]) {

@@ -39,8 +39,9 @@ fn check_special(c: &mut Checker, wire: &v1::Network) {
     for (i, link) in wire.links.iter().enumerate() {
         for prefix in link.prefixes.iter().filter_map(|raw| convert::prefix(raw).ok()) {
             // `::/0` is refused by another rule.
-            let found = special_overlap(prefix.bits(), prefix.last_bits()).filter(|_| prefix.len_bits() > 0);
-            if let Some(message) = found {
+            if prefix.len_bits() > 0
+                && let Some(message) = special_overlap(prefix.bits(), prefix.last_bits())
+            {
                 c.fail(Item::Link(i), "prefixes", format!("{prefix} {message}"));
             }
         }

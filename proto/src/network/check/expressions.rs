@@ -87,7 +87,7 @@ pub(super) fn decisive(network: &Network) -> Vec<Option<&Expression>> {
     network
         .classes
         .iter()
-        .map(|class| class.expression.as_ref().filter(|_| !host_classes.contains(&class.name)))
+        .map(|class| if host_classes.contains(&class.name) { None } else { class.expression.as_ref() })
         .collect()
 }
 

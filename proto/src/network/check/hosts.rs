@@ -214,7 +214,9 @@ fn link_of<'n>(
     }
     let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
     let link = fixed.iter().find_map(|prefix| pool_link(*prefix).or_else(|| network.link_at(*prefix)));
-    let link = link.or(network.links.first().filter(|_| network.links.len() == 1));
+    if link.is_none() && network.links.len() == 1 {
+        return network.links.first();
+    }
     if link.is_none() {
         if let Some(address) = fixed.iter().find(|prefix| prefix.is_address()) {
             let hint = format!("correct it, set the host's `link`, or {RENUMBER_HINT}");
@@ -242,7 +244,10 @@ impl Network {
             }
             let host = check(&mut c, Item::Global, self, raw);
             let errors = std::mem::take(&mut c.errors);
-            host.filter(|_| errors.is_empty()).ok_or(errors)
+            match host {
+                Some(host) if errors.is_empty() => Ok(host),
+                _ => Err(errors),
+            }
         };
         hosts.into_iter().map(check_one).collect()
     }

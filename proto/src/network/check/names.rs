@@ -30,7 +30,9 @@ pub(super) fn check_names(
 ) -> Option<Arc<Names>> {
     let config @ v1::Names { domain, prefix, .. } = config?;
     for (field, text) in [("names.domain", domain), ("names.prefix", prefix)] {
-        if let Some(reason) = encode_name(text).err().filter(|_| !text.is_empty()) {
+        if !text.is_empty()
+            && let Err(reason) = encode_name(text)
+        {
             c.fail(item, field, reason);
         }
     }

@@ -153,9 +153,10 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
     let has_shared = shared.any(|options| !options.values.is_empty() || !options.computed.is_empty())
         || with_hosts.contains("");
     let links = || network.links.iter().enumerate().filter(|(_, link)| network.is_without_pool(link.id));
-    for (i, link) in links().filter(|_| !has_shared) {
+    for (i, link) in links() {
         let has_options = !link.options.values.is_empty() || !link.options.computed.is_empty();
-        if !has_options
+        if !has_shared
+            && !has_options
             && link.lookup.is_none()
             && !link.register_addresses
             && !with_hosts.contains(&*link.name)

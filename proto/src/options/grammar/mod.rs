@@ -195,7 +195,9 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), String> {
                 "a variable-length field must come last or be wrapped in len8() or len16()".to_owned()
             );
         }
-        if let Some(name) = field.name.as_ref().filter(|_| fields[..i].iter().any(|f| f.name == field.name)) {
+        if let Some(name) = &field.name
+            && fields[..i].iter().any(|f| f.name == field.name)
+        {
             return Err(format!("duplicate field name `{name}`"));
         }
         field.ty.check()?;

@@ -114,11 +114,13 @@ impl<'t> Parser<'t> {
 
     fn field(&mut self) -> Result<Field, String> {
         let before = self.rest;
-        let name = self.word().filter(|_| self.eat(":")).map(str::to_owned);
-        if name.is_none() {
-            self.rest = before;
+        if let Some(name) = self.word()
+            && self.eat(":")
+        {
+            return Ok(Field { name: Some(name.to_owned()), ty: self.item()? });
         }
-        Ok(Field { name, ty: self.item()? })
+        self.rest = before;
+        Ok(Field { name: None, ty: self.item()? })
     }
 
     fn item(&mut self) -> Result<Type, String> {
