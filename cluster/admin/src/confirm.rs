@@ -27,13 +27,13 @@ impl LeaseLoss {
 
 /// Prints the plan and asks for confirmation, unless `yes` is set or there is no terminal.
 pub(crate) fn plan(plan: &str, yes: bool) -> Result<(), Failure> {
-    match output::terminal().filter(|_| !yes) {
-        Some(terminal) => require_yes(&format!("{} Continue?", output::sanitize(plan)), terminal),
-        None => {
-            output::eprint(plan);
-            Ok(())
-        }
+    if let Some(terminal) = output::terminal()
+        && !yes
+    {
+        return require_yes(&format!("{} Continue?", output::sanitize(plan)), terminal);
     }
+    output::eprint(plan);
+    Ok(())
 }
 
 /// Fails unless the answer is yes.

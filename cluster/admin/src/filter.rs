@@ -91,7 +91,7 @@ impl Condition {
         };
         // DUIDs and MAC addresses match in any notation.
         let is_hex = self.path.last().is_some_and(|name| HEX_FIELDS.iter().any(|end| name.ends_with(end)));
-        let digits = parse_hex(&self.value).filter(|_| is_hex).map(|bytes| hex(&bytes));
+        let digits = if is_hex { parse_hex(&self.value).map(|bytes| hex(&bytes)) } else { None };
         let either = |spelling: &str, test: fn(&str, &str) -> bool| {
             test(spelling, &self.value)
                 || digits.as_ref().is_some_and(|digits| test(&spelling.replace(':', ""), digits))

@@ -55,7 +55,7 @@ pub fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
 
 /// Prints the hint if there was nothing to show.
 pub(crate) fn hint_if(is_empty: bool, hint: Option<String>) {
-    if let Some(hint) = hint.filter(|_| is_empty) {
+    if is_empty && let Some(hint) = hint {
         output::eprint(hint);
     }
 }

@@ -26,18 +26,18 @@ pub(crate) async fn run(
         matches!(action, Action::Events { .. } | Action::Conflicts { .. } | Action::Audit { .. });
     let mut result = Ok(execute(global, &access, action).await?);
     loop {
-        match (output::terminal_size().filter(|_| is_table), result) {
-            (Some(size), result) => {
+        match (output::terminal_size(), result) {
+            (Some(size), result) if is_table => {
                 let now = jiff::Zoned::now().strftime("%H:%M:%S").to_string();
                 let title =
                     format!("{now}, every {}, {source}. Press Ctrl-C to stop.", format_duration(interval));
                 let text = result.unwrap_or_else(|failure: Failure| failure.message);
                 output::redraw(&screen(&title, &text, size, newest_last))?;
             }
-            (None, Ok(text)) => {
+            (_, Ok(text)) => {
                 output::print(format_args!("{}{}", text.trim_end(), if is_table { "\n" } else { "" }))?;
             }
-            (None, Err(failure)) => output::eprint(failure),
+            (_, Err(failure)) => output::eprint(failure),
         }
         tokio::time::sleep(interval).await;
         result = match execute(global, &access, action).await {

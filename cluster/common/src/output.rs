@@ -30,7 +30,10 @@ pub fn print(text: impl Display) -> Result<(), Failure> {
 /// Returns (columns, lines) if standard output is a terminal of known size.
 pub fn terminal_size() -> Option<(u16, u16)> {
     // Unit tests must not depend on the terminal in which they are started.
-    let (lines, columns) = console::Term::stdout().size_checked().filter(|_| !cfg!(test))?;
+    if cfg!(test) {
+        return None;
+    }
+    let (lines, columns) = console::Term::stdout().size_checked()?;
     Some((columns, lines))
 }
 

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// Reads a decimal number. Refuses a sign, which Rust's own parser accepts.
 pub(crate) fn parse_digits<N: FromStr>(text: &str) -> Option<N> {
-    text.bytes().all(|digit| digit.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+    if text.bytes().all(|digit| digit.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
 #[cfg(test)]

@@ -75,7 +75,9 @@ impl Dashboard {
         if Snapshot::cluster(&snapshot.status) != Snapshot::cluster(&self.snapshot.status) {
             *self = Self::default();
         }
-        snapshot.events.drain(..).for_each(|event| self.events.push_front(event));
+        for event in snapshot.events.drain(..) {
+            self.events.push_front(event);
+        }
         self.events.truncate(EVENTS_MAX);
         snapshot.frontends.retain(|frontend| frontend.current || frontend.epoch == 0);
         self.samples.retain(|epoch, _| snapshot.frontends.iter().any(|frontend| frontend.epoch == *epoch));

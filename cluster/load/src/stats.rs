@@ -159,7 +159,9 @@ impl ResponseCounts {
     }
 
     pub(crate) fn reset(&self) {
-        self.0.values().for_each(|responses| responses.store(0, Ordering::Relaxed));
+        for responses in self.0.values() {
+            responses.store(0, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn by_server(&self) -> BTreeMap<SocketAddrV6, u64> {

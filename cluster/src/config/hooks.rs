@@ -139,7 +139,9 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
             Target::Program(program) => programs.push(program),
         }
     }
-    programs.into_iter().for_each(|program| program.protected.clone_from(&paths));
+    for program in programs {
+        program.protected.clone_from(&paths);
+    }
 }
 
 /// The serialized form. TOML omits `None` fields.

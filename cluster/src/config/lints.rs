@@ -114,7 +114,9 @@ pub(super) fn check_duplicate_addresses(table: &mut Table<'_>) {
 /// Warns about a listen address or interfaces on which no message can arrive.
 pub(super) fn check_reachable(root: &mut Table<'_>, frontend: &FrontendFile) {
     let is_test = frontend.security == SecurityConfig::InsecureLoopback && frontend.listen.ip().is_loopback();
-    if let Some(table) = root.table("frontend").filter(|_| !is_test) {
+    if let Some(table) = root.table("frontend")
+        && !is_test
+    {
         for (key, is_wrong, reason) in [
             ("listen_port", frontend.listen.port() != SERVER_PORT, "clients and relays send to port 547"),
             ("listen_address", frontend.listen.ip().is_loopback(), "other machines cannot reach ::1"),

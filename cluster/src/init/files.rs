@@ -103,13 +103,19 @@ fn write_certificate(
     let issued = ca
         .issue_for_hosts(role, name, hosts, Validity::days(DEFAULT_DAYS)?, cert_dir, signer.is_some())?
         .files;
-    let signer = signer.filter(|_| role == Role::Store);
-    fs::rename(&issued.cert, cert_dir.join("cert.pem"))
-        .and_then(|()| fs::rename(&issued.key, cert_dir.join("key.pem")))
-        .and_then(|()| fs::copy(ca.ca_file(), cert_dir.join("ca.pem")))
-        .and_then(|_| fs::copy(ca.crl_file(), cert_dir.join("crl.pem")))
-        .and_then(|_| signer.map_or(Ok(()), |text| replace(&cert_dir.join(SIGNER_FILE), text)))
-        .map_err(|error| write_error(cert_dir, &error))
+    let install = || -> std::io::Result<()> {
+        fs::rename(&issued.cert, cert_dir.join("cert.pem"))?;
+        fs::rename(&issued.key, cert_dir.join("key.pem"))?;
+        fs::copy(ca.ca_file(), cert_dir.join("ca.pem"))?;
+        fs::copy(ca.crl_file(), cert_dir.join("crl.pem"))?;
+        if role == Role::Store
+            && let Some(text) = signer
+        {
+            replace(&cert_dir.join(SIGNER_FILE), text)?;
+        }
+        Ok(())
+    };
+    install().map_err(|error| write_error(cert_dir, &error))
 }
 
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {

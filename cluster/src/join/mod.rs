@@ -105,7 +105,9 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
     let text = match role {
         _ if file.exists() => String::new(),
         Role::Store => {
-            texts.http.login_hint(&address).into_iter().for_each(output::eprint);
+            if let Some(hint) = texts.http.login_hint(&address) {
+                output::eprint(hint);
+            }
             warn_of_missing(&joined, &file);
             texts.store(&joined.name, &address)
         }

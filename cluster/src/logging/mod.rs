@@ -90,8 +90,6 @@ fn parse_filter(spec: &str) -> Result<EnvFilter, String> {
         Some((_, level)) => is_level(level.trim()),
         None => part.is_empty() || is_level(part) || part.contains("::") || part.starts_with("leasehold"),
     };
-    // Span filters in brackets may contain commas, so skip the check for them.
-    let mut parts = spec.split(',').map(str::trim).filter(|_| !spec.contains('['));
     let invalid = |part: &str| {
         let word = part.rsplit_once('=').map_or(part, |(_, level)| level);
         let suggestion = nearest(word, LEVELS)
@@ -102,12 +100,13 @@ fn parse_filter(spec: &str) -> Result<EnvFilter, String> {
             LEVELS.join(", ")
         )
     };
-    match parts.find(|part| !is_valid(part)) {
-        Some(part) => Err(invalid(part)),
-        None => {
-            EnvFilter::try_new(spec).map_err(|error| format!("{OVERRIDE}={spec}: invalid filter: {error}"))
-        }
+    // Span filters in brackets may contain commas, so skip the check for them.
+    if !spec.contains('[')
+        && let Some(part) = spec.split(',').map(str::trim).find(|part| !is_valid(part))
+    {
+        return Err(invalid(part));
     }
+    EnvFilter::try_new(spec).map_err(|error| format!("{OVERRIDE}={spec}: invalid filter: {error}"))
 }
 
 /// Flushes the log, waiting at most a second.

@@ -63,8 +63,10 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
         };
         while connections.try_join_next().is_some() {}
         by_age.retain(|connection| !connection.is_finished());
-        if by_age.len() == CONNECTIONS_MAX {
-            by_age.pop_front().inspect(AbortHandle::abort);
+        if by_age.len() == CONNECTIONS_MAX
+            && let Some(oldest) = by_age.pop_front()
+        {
+            oldest.abort();
         }
         let handler = Arc::clone(&handler);
         let service = hyper::service::service_fn(move |request| {

@@ -43,8 +43,10 @@ impl KernelRoute {
     /// The first usable gateway.
     fn hop(&self) -> Option<Hop> {
         let is_up = !self.flags.iter().any(|flag| flag == "dead" || flag == "linkdown");
-        let own = self.gateway.filter(|_| is_up).map(|via| Hop { via, interface: self.dev.clone() });
-        own.or_else(|| self.nexthops.iter().find_map(Self::hop))
+        if is_up && let Some(via) = self.gateway {
+            return Some(Hop { via, interface: self.dev.clone() });
+        }
+        self.nexthops.iter().find_map(Self::hop)
     }
 }
 
@@ -97,7 +99,10 @@ impl Kernel {
     }
 
     fn on_link<'h>(&'h self, hop: &'h Hop) -> &'h Hop {
-        self.gateways.get(&hop.via).filter(|_| hop.interface.is_none()).unwrap_or(hop)
+        if hop.interface.is_some() {
+            return hop;
+        }
+        self.gateways.get(&hop.via).unwrap_or(hop)
     }
 
     /// Looks up the relays in this command's table, then in the main table. The default route is ignored, because it

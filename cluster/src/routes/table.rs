@@ -126,12 +126,15 @@ impl RouteTable {
     /// so that no prefix is temporarily unrouted.
     pub(super) fn apply(&mut self, leases: &[HeldLease], is_snapshot: bool) -> Vec<Change> {
         let mut touched = Vec::new();
+        let mut blocks: Vec<Prefix> = Vec::new();
         if is_snapshot {
             touched.extend(self.routes.keys());
             self.prefixes.clear();
-            self.aggregates.values_mut().for_each(|aggregate| aggregate.counts.clear());
+            for aggregate in self.aggregates.values_mut() {
+                aggregate.counts.clear();
+            }
+            blocks.extend(self.aggregates.keys());
         }
-        let mut blocks: Vec<Prefix> = self.aggregates.keys().filter(|_| is_snapshot).copied().collect();
         for lease in leases {
             let read = |prefix: &Option<_>| convert::prefix(prefix.as_ref()?).ok();
             let Some(prefix) = read(&lease.prefix) else { continue };
@@ -142,7 +145,10 @@ impl RouteTable {
                     .and_modify(|aggregate| *aggregate.counts.entry(hop).or_insert(1) -= 1);
                 blocks.push(block);
             }
-            let Some(hop) = self.router.hop(lease).filter(|_| !lease.ended) else { continue };
+            if lease.ended {
+                continue;
+            }
+            let Some(hop) = self.router.hop(lease) else { continue };
             let bits =
                 read(&lease.pool).zip(self.aggregate_bits).map(|(pool, bits)| bits.max(pool.len_bits()));
             let bits = bits.filter(|bits| *bits < prefix.len_bits() && hop.interface.is_none());

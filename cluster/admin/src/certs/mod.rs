@@ -189,11 +189,11 @@ Next, issue a certificate for each node and user:
             for file in files {
                 let (identity, copy_error) = ca.renew(&file, &host, validity)?;
                 output::print(format_args!("Renewed {identity} in {} for {days} days.", file.display()))?;
-                copy_error.inspect(|why| {
+                if let Some(why) = copy_error {
                     output::eprint(format_args!(
                         "warning: cannot save a copy of the certificate in the CA directory: {why}"
-                    ))
-                });
+                    ));
+                }
             }
             "Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
              machine, copy its certificate there."

@@ -75,7 +75,9 @@ mod tests {
     fn retries_only_during_election_and_without_side_effects() {
         let retries = |errors: &[&Status]| {
             let mut state = RetryState::default();
-            errors.iter().for_each(|status| state.record_error(status));
+            for status in errors {
+                state.record_error(status);
+            }
             state.should_retry()
         };
         // These are the texts of 0.2.0, which sends no codes.

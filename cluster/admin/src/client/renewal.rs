@@ -40,7 +40,9 @@ pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
         while let Some(material) = access.security().material() {
             std::thread::sleep(pause(&material));
             let problem = refresh(&access, CALL_TIMEOUT).err();
-            if let Some(new) = problem.as_ref().filter(|_| problem != reported) {
+            if let Some(new) = &problem
+                && problem != reported
+            {
                 report(new);
             }
             reported = problem;

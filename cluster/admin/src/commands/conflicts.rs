@@ -21,7 +21,7 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64
 
 fn record(info: &v1::ConflictInfo, now_ms: u64, clock: &WallClock) -> JsonRecord {
     let lost_duid = non_empty_hex(&info.lost_duid);
-    let lost_until = finite_time(info.lost_valid_until_ms).filter(|_| lost_duid.is_some());
+    let lost_until = if lost_duid.is_some() { finite_time(info.lost_valid_until_ms) } else { None };
     JsonRecord(vec![
         ("number", info.number.into()),
         ("at_ms", info.at_ms.into()),

@@ -30,6 +30,7 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64
 }
 
 pub fn record(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
+    let time = if info.unix_ms > 0 { format_timestamp(info.unix_ms) } else { None };
     JsonRecord(vec![
         ("number", info.number.into()),
         ("at_ms", info.at_ms.into()),
@@ -38,7 +39,7 @@ pub fn record(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
         ("what", info.what.as_str().into()),
         ("label", event_label(&info.what).into()),
         ("reason", info.reason.as_str().into()),
-        ("time", (info.unix_ms > 0).then(|| format_timestamp(info.unix_ms)).flatten().into()),
+        ("time", time.into()),
         ("alarm", info.alarm.into()),
     ])
 }

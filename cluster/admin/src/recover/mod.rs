@@ -62,7 +62,9 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     };
     let mut report = Report::new(&survey, &sources, &plan, &options);
     show(report.plan.join("\n"))?;
-    if let Some(file) = histories.first().filter(|_| plan == Plan::Nothing) {
+    if plan == Plan::Nothing
+        && let Some(file) = histories.first()
+    {
         show(format!(
             "If lease history is missing, run `leasehold backup --merge-history {}`.",
             file.display()
@@ -86,13 +88,15 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         let access = access.with_nodes(survey.nodes.iter().map(|node| node.address.clone()));
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
         // An override of a running cluster restores nothing.
-        for file in histories.iter().filter(|_| plan != Plan::Amend) {
-            let retry = format!("run `leasehold backup --merge-history {}`", file.display());
-            show(format!("The store is running. Restoring the lease history; if interrupted, {retry}."))?;
-            if let Err(error) = merge_history(&access, file).await {
-                output::eprint(format_args!(
-                    "warning: cannot restore the lease history: {error}\nTo retry, {retry}."
-                ));
+        if plan != Plan::Amend {
+            for file in &histories {
+                let retry = format!("run `leasehold backup --merge-history {}`", file.display());
+                show(format!("The store is running. Restoring the lease history; if interrupted, {retry}."))?;
+                if let Err(error) = merge_history(&access, file).await {
+                    output::eprint(format_args!(
+                        "warning: cannot restore the lease history: {error}\nTo retry, {retry}."
+                    ));
+                }
             }
         }
         show(format!("\nDone. {}\nTake a new backup.", report::service(&status).join("\n")))?;

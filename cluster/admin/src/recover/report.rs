@@ -209,30 +209,40 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
     } else if !survivors.is_empty() {
         lines.push(format!("Leases and host reservations will be handed over by {}.", list(survivors)));
     }
-    match source.map(|source| source.network_version).filter(|_| *network_version > 0) {
-        Some(_) if restore.lost.is_none() => {}
-        Some(_) if restore.is_source_accidental => lines.push(
-            "They have served another cluster, whose network configuration WILL REPLACE the current one. If \
-             they belong to another site, stop them first."
-                .into(),
-        ),
-        Some(_) if source.map(Source::id) != restore.lost => lines.push(
-            "They have served a later cluster, whose network configuration and host reservations WILL REPLACE those \
-             in the restored data.".into(),
-        ),
-        Some(saved) if saved < *network_version => lines.push(format!(
-            "The network configuration has changed. The frontends' version {network_version} will be used."
-        )),
-        Some(_) => lines.push("The network configuration is unchanged.".to_owned()),
-        None => {}
+    if let Some(source) = source
+        && *network_version > 0
+        && restore.lost.is_some()
+    {
+        if restore.is_source_accidental {
+            lines.push(
+                "They have served another cluster, whose network configuration WILL REPLACE the current one. If \
+                 they belong to another site, stop them first."
+                    .into(),
+            );
+        } else if Some(source.id()) != restore.lost {
+            lines.push(
+                "They have served a later cluster, whose network configuration and host reservations WILL \
+                 REPLACE those in the restored data."
+                    .into(),
+            );
+        } else if source.network_version < *network_version {
+            lines.push(format!(
+                "The network configuration has changed. The frontends' version {network_version} will be used."
+            ));
+        } else {
+            lines.push("The network configuration is unchanged.".to_owned());
+        }
     }
-    let lost = match (source.filter(|_| !restore.is_source_accidental), survivors.is_empty()) {
-        (Some(_), false) => "any events and audit records that are newer than the restored data.",
-        (Some(_), true) => {
+    let has_old_data = source.is_some() && !restore.is_source_accidental;
+    let lost = match (has_old_data, survivors.is_empty()) {
+        (true, false) => "any events and audit records that are newer than the restored data.",
+        (true, true) => {
             "any leases, host reservations and other changes that are newer than the restored data."
         }
-        (None, false) => "events, the audit log and earlier network versions. If you have a backup, pass it.",
-        (None, true) => {
+        (false, false) => {
+            "events, the audit log and earlier network versions. If you have a backup, pass it."
+        }
+        (false, true) => {
             "the old cluster's leases, host reservations and configuration. If you have a backup, pass it."
         }
     };

@@ -18,7 +18,9 @@ use crate::client::StoreAccess;
 
 /// Brings the ages up to date, so that they can be compared with a cluster time that was read later.
 pub(super) fn update_ages(sources: &mut [Source]) {
-    sources.iter_mut().for_each(|source| source.age = source.header.age(unix_ms()));
+    for source in sources {
+        source.age = source.header.age(unix_ms());
+    }
 }
 
 fn load(name: String, is_backup: bool, Export { header, rows }: Export) -> Result<Source, Failure> {
@@ -62,7 +64,9 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
             }
         }
     }
-    if let Some(dir) = paths.first().filter(|_| newest.is_empty()) {
+    if newest.is_empty()
+        && let Some(dir) = paths.first()
+    {
         return Err(Failure::other(format!(
             "{} contains no backup; omit it to recover without one",
             dir.display()

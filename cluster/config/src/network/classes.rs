@@ -98,8 +98,10 @@ fn read_tests(table: &mut Table<'_>) -> Vec<v1::ClientTest> {
     };
     for test in TESTS {
         let values = table.one_or_list(test.key, test.parse);
-        for duid in values.iter().filter(|_| test.field == v1::ClientField::Duid) {
-            lints::duid(table, duid.at, &duid.value);
+        if test.field == v1::ClientField::Duid {
+            for duid in &values {
+                lints::duid(table, duid.at, &duid.value);
+            }
         }
         add(test.field, values.into_iter().map(|value| value.value).collect());
     }

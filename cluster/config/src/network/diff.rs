@@ -104,7 +104,10 @@ impl<'a> Place<'a> {
 
     /// The addresses of an added or removed pool, which show when one pool replaces another.
     fn extent(&self, item: &Table) -> String {
-        let extent = item.get("addresses").or_else(|| item.get("prefixes")).filter(|_| self.kind == "pool");
+        if self.kind != "pool" {
+            return String::new();
+        }
+        let extent = item.get("addresses").or_else(|| item.get("prefixes"));
         extent.map_or_else(String::new, |extent| format!(" ({})", text(extent)))
     }
 }

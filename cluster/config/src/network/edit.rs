@@ -43,7 +43,9 @@ pub fn edit_link(
     let places = all(&old, "pool").filter(|pool| pool["link"] == name).count();
     let nested = if places == 0 { pools.len() } else { list(&before, "pool").len().saturating_sub(places) };
     let mut separate = pools.split_off(nested.min(pools.len()));
-    separate.iter_mut().for_each(|pool| pool["link"] = name.into());
+    for pool in separate.iter_mut() {
+        pool["link"] = name.into();
+    }
     replace(&mut new, "pool", |pool| pool["link"] == name, separate);
     if let Some(link) = &mut link {
         set(link, "pool", pools);
@@ -213,10 +215,16 @@ fn complete(mut link: Value, name: &str, files: &[Value]) -> Result<Value, Strin
 /// As in a JSON network file, a key that is `null` counts as omitted.
 fn remove_nulls(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        Value::Array(items) => {
+            for item in items.iter_mut() {
+                remove_nulls(item);
+            }
+        }
         Value::Object(table) => {
             table.retain(|_, value| !value.is_null());
-            table.values_mut().for_each(remove_nulls);
+            for member in table.values_mut() {
+                remove_nulls(member);
+            }
         }
         _ => {}
     }

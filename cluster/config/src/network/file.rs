@@ -51,7 +51,9 @@ impl NetworkConfig {
     #[must_use]
     pub fn to_wire(&self) -> v1::Network {
         let mut wire = self.network.to_wire().clone();
-        if let Some(auto) = wire.auto.as_mut().filter(|_| self.omitted.shards) {
+        if self.omitted.shards
+            && let Some(auto) = &mut wire.auto
+        {
             auto.shards = 0;
         }
         for pool in wire.pools.iter_mut().filter(|pool| self.omitted.range_sizes.contains(&pool.name)) {

@@ -81,7 +81,9 @@ impl NetworkReader {
         host.iaid = value(&mut table, "iaid", Notation::Number(0, u32::MAX.into())).map(narrow);
         let addresses = table.one_or_list("addresses", parse_fixed_address);
         let prefixes = table.one_or_list("prefixes", parse_fixed_prefix);
-        addresses.into_iter().chain(prefixes).for_each(|fixed| add_fixed(&mut host, fixed.value));
+        for fixed in addresses.into_iter().chain(prefixes) {
+            add_fixed(&mut host, fixed.value);
+        }
         host.hostname = table.string("hostname").map(|name| name.value).unwrap_or_default();
         [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
             .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));

@@ -35,7 +35,7 @@ impl NetworkReader {
             });
         }
         // Invalid definitions are reported later, during validation.
-        self.dictionary = Dictionary::new(&self.wire.definitions).ok().filter(|_| is_valid);
+        self.dictionary = if is_valid { Dictionary::new(&self.wire.definitions).ok() } else { None };
         self.incomplete |= !is_valid;
     }
 
@@ -80,7 +80,9 @@ impl NetworkReader {
             let is_valid = |value| encoder(dictionary, key, &value).is_ok();
             let known = computed.len();
             let rest = dictionary.take_computed(key, value, &is_valid, &mut computed);
-            computed[known..].iter_mut().for_each(|option| option.raw = is_raw);
+            for option in &mut computed[known..] {
+                option.raw = is_raw;
+            }
             let Some(value) = rest else { return Ok(Vec::new()) };
             let rest =
                 if inherits { dictionary.take_unset(key, value, &is_valid, &mut unset) } else { Some(value) };
@@ -103,14 +105,12 @@ impl NetworkReader {
         let is_named = |name: &String, force: &String| {
             name == force || name.split_once('.').is_some_and(|(name, _)| name == force)
         };
-        for force in forced.iter().filter(|_| is_valid) {
-            if !names.iter().any(|name| is_named(name, &force.value)) {
-                let suggestion = did_you_mean(&force.value, names.iter().map(String::as_str));
-                let message =
-                    format!("cannot force `{}` because it is not set in this table{suggestion}", force.value);
-                table.problem(force.at, "force", message);
-                break;
-            }
+        let is_set = |force: &String| names.iter().any(|name| is_named(name, force));
+        if is_valid && let Some(force) = forced.iter().find(|force| !is_set(&force.value)) {
+            let suggestion = did_you_mean(&force.value, names.iter().map(String::as_str));
+            let message =
+                format!("cannot force `{}` because it is not set in this table{suggestion}", force.value);
+            table.problem(force.at, "force", message);
         }
         for (option, name) in computed.iter_mut().zip(&names[parsed.len()..]) {
             option.forced = forced.iter().any(|force| is_named(name, &force.value));

@@ -69,7 +69,9 @@ impl NetworkReader {
                 pool.name = pool_names::plain(pool);
             }
             *uses.entry(pool.name.clone()).or_default() += 1;
-            unnamed.extend(is_unnamed.then_some(pool));
+            if is_unnamed {
+                unnamed.push(pool);
+            }
         }
         for (pool, index) in unnamed.into_iter().zip(1..) {
             if uses[&pool.name] > 1 || FrontendId::new(&pool.name).is_err() {

@@ -88,7 +88,11 @@ impl NetworkReader {
     /// `pools`. The rest are left to `[auto]`.
     pub(super) fn assign_pools(&mut self, implied: Option<usize>) {
         let mut open = (0..self.relationships.len()).filter(|index| !self.relationships[*index].has("pools"));
-        let default = implied.or(open.next().filter(|_| open.next().is_none() && self.auto.is_none()));
+        let only_open = match (open.next(), open.next()) {
+            (Some(index), None) if self.auto.is_none() => Some(index),
+            _ => None,
+        };
+        let default = implied.or(only_open);
         let mut listed: BTreeSet<String> =
             self.wire.relationships.iter().flat_map(|r| r.pools.clone()).collect();
         for pool in self.wire.pools.iter().filter(|pool| listed.insert(pool.name.clone())) {

@@ -117,15 +117,16 @@ impl<'d> Table<'d> {
     /// Reports a missing key. `remedy` explains what to add.
     pub fn missing(&self, key: &str, remedy: &str) {
         let other = KINDS.iter().find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
-        match other.filter(|_| KINDS.iter().any(|(kind, _)| *kind == key)) {
-            Some((other, description)) => {
+        let is_kind = KINDS.iter().any(|(kind, _)| *kind == key);
+        match other {
+            Some((other, description)) if is_kind => {
                 self.problem(
                     self.at,
                     key,
                     format!("missing; this file contains [{other}], so it appears to be {description}"),
                 );
             }
-            None => self.problem(self.at, key, format!("missing; {remedy}")),
+            _ => self.problem(self.at, key, format!("missing; {remedy}")),
         }
     }
 
@@ -386,7 +387,10 @@ impl<'d> Table<'d> {
         self.problems.outline(&self.path, &self.known, false);
         let keys = || self.known.iter().map(|known| known.key);
         let known = || keys().map(|key| format!("`{key}`")).collect::<Vec<_>>().join(", ");
-        for (key, (at, _)) in self.entries.iter().take_while(|_| !self.problems.is_full()) {
+        for (key, (at, _)) in &self.entries {
+            if self.problems.is_full() {
+                break;
+            }
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 _ if !self.path.is_empty() && ["include", "frontends"].contains(key) => {

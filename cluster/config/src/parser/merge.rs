@@ -40,7 +40,9 @@ fn merge<'s>(into: &mut DeTable<'s>, from: DeTable<'s>, path: &str, problems: &P
             (DeValue::Array(old), DeValue::Array(new))
                 if path.is_empty() && new.iter().all(|item| item.get_ref().is_table()) =>
             {
-                new.into_iter().for_each(|item| old.push(item));
+                for item in new {
+                    old.push(item);
+                }
                 continue;
             }
             (DeValue::Array(_), DeValue::Table(_)) | (DeValue::Table(_), DeValue::Array(_)) => {

@@ -134,8 +134,12 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
     }
     let mut scan = |text: &str, span: std::ops::Range<usize>| {
         let first = source.undecoded.partition_point(|(at, _)| *at < span.start);
-        let inside = source.undecoded.get(first).filter(|(at, _)| span.contains(at));
-        found.extend(inside.filter(|_| text.contains(char::REPLACEMENT_CHARACTER)));
+        if let Some(&(at, byte)) = source.undecoded.get(first)
+            && span.contains(&at)
+            && text.contains(char::REPLACEMENT_CHARACTER)
+        {
+            found.push((at, byte));
+        }
     };
     let mut tables = vec![root];
     let mut values = Vec::new();

@@ -104,7 +104,9 @@ fn row_limits<const N: usize>(needed: [usize; N], mut room: usize) -> [usize; N]
 /// Renders an empty line, the header and at most `max_rows` rows. The header indicates if rows are hidden.
 fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
     let mut header: Vec<String> = section.header.iter().map(|heading| (*heading).to_owned()).collect();
-    if let Some(last) = header.last_mut().filter(|_| section.rows.len() > max_rows) {
+    if section.rows.len() > max_rows
+        && let Some(last) = header.last_mut()
+    {
         *last = format!("{last}  ({max_rows} of {})", section.rows.len());
     }
     let mut rows = vec![(Style::new().reversed(), header)];

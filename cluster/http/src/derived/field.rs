@@ -46,9 +46,14 @@ pub(super) fn fields(message: &MessageDescriptor) -> Vec<Field> {
         let form = form(&proto);
         Field { name: name(&proto, &form).to_owned(), form, proto }
     };
-    let what = message.get_field_by_name("what").filter(|_| message.name() == "EventInfo");
-    let label = what.map(|proto| Field { name: "label".to_owned(), form: Form::EventLabel, proto });
-    message.fields().filter(|field| !is_in(forms::HIDDEN, field)).map(field).chain(label).collect()
+    let mut shown: Vec<Field> =
+        message.fields().filter(|field| !is_in(forms::HIDDEN, field)).map(field).collect();
+    if message.name() == "EventInfo"
+        && let Some(proto) = message.get_field_by_name("what")
+    {
+        shown.push(Field { name: "label".to_owned(), form: Form::EventLabel, proto });
+    }
+    shown
 }
 
 fn name<'a>(field: &'a FieldDescriptor, form: &Form) -> &'a str {

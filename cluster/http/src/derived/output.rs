@@ -39,7 +39,8 @@ impl Writer {
             Rc::clone(self.fields.entry(kind.name().to_owned()).or_insert_with(|| fields(&kind).into()));
         let member = |Field { name, form, proto }: &Field| {
             let is_set = !proto.supports_presence() || message.has_field(proto);
-            (name.clone(), is_set.then(|| self.value(form, &message.get_field(proto))).flatten())
+            let value = if is_set { self.value(form, &message.get_field(proto)) } else { None };
+            (name.clone(), value)
         };
         let mut object: Map<String, Value> =
             fields.iter().map(member).map(|(name, value)| (name, value.into())).collect();

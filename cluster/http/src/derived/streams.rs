@@ -36,9 +36,9 @@ impl Rpc {
         let members = fields(&self.method.output());
         let can_resume = self.method.input().get_field_by_name("after").is_some();
         let mut route = self.route(watch);
-        route
-            .headers
-            .extend(can_resume.then_some((LAST_EVENT_ID, "Resumes after the event with this `id`.")));
+        if can_resume {
+            route.headers.push((LAST_EVENT_ID, "Resumes after the event with this `id`."));
+        }
         route.responses.push((
             EVENTS,
             Box::new(move |generator| {

@@ -81,7 +81,9 @@ impl From<ImportReport> for HostImport {
             Some(about_file) => about_file.to_owned(),
             None => format!("line {}", text.replacen(" warning:", "", 1)),
         };
-        totals.refused.iter_mut().for_each(|row| row.reason = reword(&row.reason));
+        for row in &mut totals.refused {
+            row.reason = reword(&row.reason);
+        }
         Self {
             changed: totals.added + totals.changed + totals.removed > 0,
             dry_run: changes.is_some(),

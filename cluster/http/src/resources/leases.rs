@@ -203,7 +203,9 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
                 && items.len() <= limit
             {
                 sent += 1;
-                items.extend(is_wanted(&info).then(|| ClientLease::from(&info)));
+                if is_wanted(&info) {
+                    items.push(ClientLease::from(&info));
+                }
             }
             Ok(tonic::Response::new((items, sent)))
         });

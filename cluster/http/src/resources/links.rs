@@ -63,9 +63,13 @@ fn loosen(schema: &mut Value) {
     } else if let Some(keywords) = schema.as_object_mut() {
         keywords.remove("required");
         keywords.entry("additionalProperties").and_modify(|allowed| *allowed = true.into());
-        keywords.values_mut().for_each(loosen);
+        for keyword in keywords.values_mut() {
+            loosen(keyword);
+        }
     } else if let Some(alternatives) = schema.as_array_mut() {
-        alternatives.iter_mut().for_each(loosen);
+        for alternative in alternatives.iter_mut() {
+            loosen(alternative);
+        }
     }
 }
 

@@ -176,7 +176,9 @@ fn changed() -> Problem {
 
 fn digest(files: &[v1::SourceFile]) -> String {
     let mut hash = Sha256::new();
-    files.iter().for_each(|file| hash.update(file.encode_length_delimited_to_vec()));
+    for file in files.iter() {
+        hash.update(file.encode_length_delimited_to_vec());
+    }
     data_encoding::HEXLOWER.encode(&hash.finalize()[..8])
 }
 

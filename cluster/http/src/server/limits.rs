@@ -84,7 +84,13 @@ mod tests {
     fn each_caller_has_its_own_rate_and_burst() {
         let (rate, start) = (Rate::new(10), Instant::now());
         let admitted = |caller, secs| {
-            (0..99).filter(|_| rate.admit(caller, start + Duration::from_secs(secs)).is_ok()).count()
+            let mut count = 0;
+            for _ in 0..99 {
+                if rate.admit(caller, start + Duration::from_secs(secs)).is_ok() {
+                    count += 1;
+                }
+            }
+            count
         };
         assert_eq!(
             [admitted("a", 0), admitted("b", 0), admitted("a", 1), admitted("a", 60)],

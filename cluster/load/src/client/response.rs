@@ -33,8 +33,10 @@ impl Client {
         promises: &mut Vec<ReceivedLease>,
     ) -> ResponseOutcome {
         promises.clear();
-        let pending = self.retry.filter(|_| message.transaction_id == self.transaction);
-        let Some(retry) = pending else { return self.handle_late(message, promises) };
+        let retry = match self.retry {
+            Some(retry) if message.transaction_id == self.transaction => retry,
+            _ => return self.handle_late(message, promises),
+        };
         let outcome = self.handle_response(now, behaviour, message, &retry, promises);
         match outcome {
             Ok(handled) => handled,

@@ -177,7 +177,9 @@ impl Generator {
         let before = std::mem::replace(&mut self.scheduled[number as usize], at);
         if before != at {
             self.timers.remove(&(before, number));
-            self.timers.extend((at != LocalTime::NEVER).then_some((at, number)));
+            if at != LocalTime::NEVER {
+                self.timers.insert((at, number));
+            }
         }
     }
 
@@ -204,7 +206,9 @@ impl Generator {
         if sent.is_retransmission {
             *self.stats.retransmissions.entry(sent.kind.name()).or_default() += 1;
             // The cached source address may have been removed.
-            self.paths.iter_mut().for_each(|path| path.source = None);
+            for path in self.paths.iter_mut() {
+                path.source = None;
+            }
         }
         for path in &self.paths {
             self.stats.sent += 1;

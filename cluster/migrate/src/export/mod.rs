@@ -87,7 +87,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         let Some(lease) = info.lease.as_ref().and_then(|lease| Lease::try_from(lease).ok()) else { continue };
         let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else { continue };
         // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
-        let link_subnet = || links.get(&*info.link_name).filter(|_| info.fixed)?.first().copied();
+        let link_subnet = || if info.fixed { links.get(&*info.link_name)?.first().copied() } else { None };
         if !info.host.is_empty() && lease.state == LeaseState::Active {
             clients.insert(info.host, lease.binding.duid.as_bytes().to_vec());
         }
@@ -209,8 +209,11 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
         return Some((u32::MAX, u32::MAX.into()));
     }
     let left = ends.as_millis().checked_sub(info.cluster_time_ms)?.div_ceil(1000);
+    if left == 0 {
+        return None;
+    }
     let valid = u64::from(lease.valid.finite_secs().unwrap_or(0)).max(left);
-    Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left)).filter(|_| left > 0)
+    Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left))
 }
 
 /// Returns whether Kea supports the DUID. The DUID file is not enough, because Kea replaces a stored DUID that differs
@@ -315,8 +318,8 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
                 "({address},x'{duid}',{valid},FROM_UNIXTIME({expire}),{numbers},{forward},{reverse},'{name}',NULL,NULL,NULL,{state})"
             );
         }
-        if let Some((before, after)) =
-            numbers.rsplit_once(&format!(",{iaid},")).filter(|_| iaid.cast_signed() < 0)
+        if iaid.cast_signed() < 0
+            && let Some((before, after)) = numbers.rsplit_once(&format!(",{iaid},"))
         {
             numbers =
                 format!("{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}", iaid.cast_signed());

@@ -114,9 +114,11 @@ impl<'e> Reservations<'e> {
             let reservation = scope.entry(identifier.clone()).or_insert_with(|| settings.clone());
             reservation[identifier.0] = colon_hex(&identifier.1).into();
             for key in ["comment", "user-context"] {
-                old.and_then(|(_, old)| old.get(key))
-                    .into_iter()
-                    .for_each(|value| reservation[key] = value.clone());
+                if let Some((_, old)) = old
+                    && let Some(value) = old.get(key)
+                {
+                    reservation[key] = value.clone();
+                }
             }
             for prefix in fixed {
                 let key = if prefix.is_address() { "ip-addresses" } else { "prefixes" };
@@ -200,7 +202,9 @@ impl<'e> Reservations<'e> {
         if !computed.is_empty() {
             self.warn(host, "computed options are omitted; use Kea's flex_option hook");
         }
-        options.iter().flat_map(option_data).for_each(|entry| include(&mut settings["option-data"], entry));
+        for entry in options.iter().flat_map(option_data) {
+            include(&mut settings["option-data"], entry);
+        }
         for path in unset {
             let (space, code) = match (path.enterprise, path.sub_option) {
                 (None, _) if self.has_never_send && options.iter().all(|set| set.code != path.code) => {
@@ -224,10 +228,9 @@ impl<'e> Reservations<'e> {
     pub(super) fn finish(mut self) -> (String, Warnings) {
         let mut server = self.subnets.server.as_object().cloned().unwrap_or_default();
         if let Some(enabled) = server.get_mut(IDENTIFIER_LIST).filter(|list| list[0] != "auto") {
-            self.by_subnet
-                .values()
-                .flat_map(BTreeMap::keys)
-                .for_each(|(key, _)| include(enabled, (*key).into()));
+            for (key, _) in self.by_subnet.values().flat_map(BTreeMap::keys) {
+                include(enabled, (*key).into());
+            }
         }
         for key in
             ["hosts-database", "hosts-databases"].into_iter().filter(|key| server.remove(*key).is_some())
@@ -292,9 +295,9 @@ fn replace_reservations(scope: &mut Map<String, Value>, reservations: Option<BTr
 /// Vendor sub-options get separate entries, so that Kea merges them with inherited ones.
 fn option_data(option: &v1::DhcpOption) -> Vec<Value> {
     let entry = |space: &str, code: u32, data: &[u8], is_forced: bool| json!({ "space": space, "code": code, "csv-format": false, "data": hex(data), "always-send": is_forced });
-    let Some((vendor, mut rest)) = option.data.split_first_chunk().filter(|_| option.code == VENDOR_OPTS)
-    else {
-        return vec![entry("dhcp6", option.code, &option.data, option.forced)];
+    let (vendor, mut rest) = match option.data.split_first_chunk::<4>() {
+        Some(parts) if option.code == VENDOR_OPTS => parts,
+        _ => return vec![entry("dhcp6", option.code, &option.data, option.forced)],
     };
     let space = format!("vendor-{}", u32::from_be_bytes(*vendor));
     // Only cable modems request individual sub-options. Kea 2.2 ignores their request if option 17 itself is set.

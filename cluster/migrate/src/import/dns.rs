@@ -42,7 +42,9 @@ pub(super) fn zone(
     let mut table = Table::new("[[zone]]");
     table.set("name", name);
     table.set("servers", servers);
-    key.into_iter().for_each(|key| table.set("key", normalise(key)));
+    if let Some(key) = key {
+        table.set("key", normalise(key));
+    }
     Some(table)
 }
 

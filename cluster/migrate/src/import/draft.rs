@@ -51,7 +51,9 @@ impl Table {
     pub(super) fn definition(option: &v1::OptionDefinition, comments: Vec<String>) -> Self {
         let mut table = Self { comments, ..Self::new("[[option]]") };
         table.set("name", option.name.as_str());
-        option.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
+        if let Some(number) = option.enterprise {
+            table.set("enterprise", number);
+        }
         table.set("code", option.code);
         table.set("type", option.r#type.as_str());
         table

@@ -66,8 +66,12 @@ pub(super) fn relationship(
         table.set(key, name.as_str());
     }
     table.set("pools", pools);
-    preference.into_iter().for_each(|value| table.set("preference", value));
-    server_duid.into_iter().for_each(|duid| table.set("server_duid", format_bytes(duid)));
+    if let Some(value) = preference {
+        table.set("preference", value);
+    }
+    if let Some(duid) = server_duid {
+        table.set("server_duid", format_bytes(duid));
+    }
     table
 }
 

@@ -92,7 +92,10 @@ pub(super) fn repair(tables: &mut [Table], origins: &Origins<'_>, file: &Path, r
             .collect();
         let faults = errors.0.iter().filter(|error| !error.is_warning).filter_map(|error| {
             let &(at, line) = lines.get(error.line.checked_sub(1)?)?;
-            let part = Part::of(error, &tables[at], line).filter(|_| !tables[at].is_commented_out)?;
+            if tables[at].is_commented_out {
+                return None;
+            }
+            let part = Part::of(error, &tables[at], line)?;
             Some((part.stage(&tables[at]), at, part, &error.message))
         });
         let faults: Vec<_> = faults.collect();
@@ -104,11 +107,12 @@ pub(super) fn repair(tables: &mut [Table], origins: &Origins<'_>, file: &Path, r
             parameter.extend(removed.iter().map(|line| format!(" `{line}`")));
             table.comments.extend([format!("Left out: {message}")].into_iter().chain(removed));
             let verdict = Verdict::Skipped(format!("{message}; commented out in the network file"));
-            match origins.of(table).filter(|_| table.is_commented_out) {
-                Some(origin) => origin.add_verdict(verdict),
-                None => {
-                    report.entries.push(Entry { location: file.display().to_string(), parameter, verdict })
-                }
+            if table.is_commented_out
+                && let Some(origin) = origins.of(table)
+            {
+                origin.add_verdict(verdict);
+            } else {
+                report.entries.push(Entry { location: file.display().to_string(), parameter, verdict });
             }
         }
         remove_dependants(tables);

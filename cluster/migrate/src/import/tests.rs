@@ -16,7 +16,9 @@ const SUBNET: &str = r#""subnet6": [{ "subnet": "2001:db8::/64", "pools": [{ "po
 /// Imports the first of these files.
 fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
     let dir = tempfile::tempdir().unwrap();
-    files.iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
+    for (name, bytes) in files.iter() {
+        fs::write(dir.path().join(name), bytes).unwrap();
+    }
     let (file, frontend) = (dir.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
     kea::import(&Settings { file, frontend, ..Settings::default() })
 }

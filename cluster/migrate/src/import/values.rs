@@ -47,7 +47,8 @@ pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<
         }
         _ => {}
     }
-    let repeated = types.last().filter(|_| is_array).into_iter().cycle();
+    let item_type = if is_array { types.last() } else { None };
+    let repeated = item_type.into_iter().cycle();
     let encoded = types.iter().chain(repeated).zip(&values).map(|(kind, value)| {
         encode_value(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
     });
@@ -189,10 +190,16 @@ pub(super) fn without(span: Span, length: u8, holes: &[Span]) -> Vec<Span> {
     let (mut parts, mut next, mask) = (Vec::new(), Some(span.0), host_mask(length));
     for (first, last) in holes.iter().map(|(first, last)| (first & !mask, last | mask)) {
         let Some(from) = next.filter(|from| *from <= last && first <= span.1) else { continue };
-        parts.extend((from < first).then(|| (from, first - 1)));
+        if from < first {
+            parts.push((from, first - 1));
+        }
         next = last.checked_add(1);
     }
-    parts.extend(next.filter(|from| *from <= span.1).map(|from| (from, span.1)));
+    if let Some(from) = next
+        && from <= span.1
+    {
+        parts.push((from, span.1));
+    }
     parts
 }
 

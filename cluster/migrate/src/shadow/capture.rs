@@ -51,7 +51,10 @@ fn datagram(
     let Some(NetSlice::Ipv6(ip)) = &packet.net else { return None };
     let is_dhcp = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
     let Some(TransportSlice::Udp(udp)) = &packet.transport else {
-        let [a, b, c, d] = *ip.payload().payload.first_chunk().filter(|_| ip.is_payload_fragmented())?;
+        if !ip.is_payload_fragmented() {
+            return None;
+        }
+        let [a, b, c, d] = *ip.payload().payload.first_chunk()?;
         return is_dhcp([u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d])])
             .then_some(CaptureEvent::Missed(1));
     };
@@ -231,15 +234,17 @@ pub(super) fn listen(socket: &Socket, interface: usize, started: Instant, sender
             from.hatype() == libc::ARPHRD_LOOPBACK && from.pkttype() == libc::PACKET_OUTGOING
         });
         let (len, link_layer) = (message.bytes, message.address.and_then(|from| from.addr()));
-        let event = SlicedPacket::from_ip(&buffer[..len])
-            .ok()
-            .filter(|_| !is_copy)
-            .and_then(|packet| datagram(&packet, started.elapsed(), interface, link_layer));
-        if missed
-            .map(|missed| CaptureEvent::Missed(missed.into()))
-            .into_iter()
-            .chain(event)
-            .any(|event| sender.send(event).is_err())
+        let event = match SlicedPacket::from_ip(&buffer[..len]) {
+            Ok(packet) if !is_copy => datagram(&packet, started.elapsed(), interface, link_layer),
+            _ => None,
+        };
+        if let Some(missed) = missed
+            && sender.send(CaptureEvent::Missed(missed.into())).is_err()
+        {
+            return;
+        }
+        if let Some(event) = event
+            && sender.send(event).is_err()
         {
             return;
         }

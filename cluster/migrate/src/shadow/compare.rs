@@ -130,7 +130,9 @@ impl Comparison<'_, '_> {
         let ias: BTreeSet<_> = live.ias.iter().chain(&ours.ias).map(|ia| (ia.kind, ia.iaid)).collect();
         let both =
             |key| [live, ours].map(|response| response.ias.iter().find(|ia| (ia.kind, ia.iaid) == key));
-        ias.iter().for_each(|key| self.compare_leases(key.0, key.1, both(*key)));
+        for key in &ias {
+            self.compare_leases(key.0, key.1, both(*key));
+        }
         // Timers depend on the lifetimes of all leases, so compare them only if the leases match.
         let leases_match = self.differences.len() == before;
         for [live, ours] in ias
@@ -264,8 +266,8 @@ impl Comparison<'_, '_> {
 
     /// Why the lifetimes differ, and whether that is expected.
     fn explain_lifetimes(&self, prefix: Prefix, live: &IaLease<'_>, ours: &IaLease<'_>) -> (String, bool) {
-        let pool =
-            self.network.pools_at(prefix).next().filter(|_| self.machine.reservation(prefix).is_none());
+        let is_reserved = self.machine.reservation(prefix).is_some();
+        let pool = if is_reserved { None } else { self.network.pools_at(prefix).next() };
         let Some(pool) = pool else {
             return (
                 format!(

@@ -198,7 +198,9 @@ impl Shadow {
             }
             CaptureEvent::Missed(count) => self.tally.missed_packets += count,
             CaptureEvent::End(reason) => {
-                reason.into_iter().for_each(|reason| output::eprint(format_args!("warning: {reason}")));
+                if let Some(reason) = reason {
+                    output::eprint(format_args!("warning: {reason}"));
+                }
                 return false;
             }
         }
@@ -235,7 +237,8 @@ impl Shadow {
         let is_for_us = addressee.is_some_and(|addressee| {
             Some(addressee) == server || self.server_duids.iter().any(|duid| duid == addressee)
         });
-        let readdressed = pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0).filter(|_| is_for_us);
+        let readdressed =
+            if is_for_us { pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0) } else { None };
         let bytes = readdressed.as_ref().unwrap_or(&datagram.payload);
         let message = decode(bytes).ok().map(|decoded| decoded.message);
         if let Some((message, live)) = message.as_ref().zip(live.as_ref()) {
@@ -287,8 +290,9 @@ impl Shadow {
         let client_label = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
         for difference in differences {
             let kind = if event.message.is_empty() { "message" } else { &event.message };
-            if let Some(new) =
-                self.tally.add([kind, &event.link, &client_label], difference).filter(|_| self.is_live)
+            let new = self.tally.add([kind, &event.link, &client_label], difference);
+            if self.is_live
+                && let Some(new) = new
             {
                 output::eprint(new.line());
             }

@@ -122,9 +122,9 @@ impl Pairs {
 
     /// Removes the oldest message if it has timed out or the size limit is exceeded.
     pub(super) fn pop_overdue(&mut self, now: Duration) -> Option<Pair> {
-        let (number, (_, oldest)) = self.pending.first_key_value()?;
+        let (&number, (_, oldest)) = self.pending.first_key_value()?;
         let is_due = now.saturating_sub(oldest.at) > TIMEOUT || self.bytes > PENDING_LEN_MAX;
-        self.remove(Some(*number).filter(|_| is_due)?)
+        if is_due { self.remove(number) } else { None }
     }
 
     /// The number of messages awaiting a response.

@@ -32,12 +32,12 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
                     .as_deref()
                     .and_then(|last| pairs::option(last, code))
                     .or((code == 3).then_some(&[0; 12]));
-                data.into_iter().for_each(|data| {
+                if let Some(data) = data {
                     bytes.extend(
                         [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap().to_be_bytes(), data]
                             .concat(),
-                    )
-                });
+                    );
+                }
             }
             let packet = Packet {
                 bytes: &bytes,
@@ -50,18 +50,20 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
             at += Duration::from_millis(10);
             live.twin.advance_to(at);
             last = live.twin.handle(&packet, client).0;
+            if kind < from {
+                continue;
+            }
             let captured = [(Some(bytes), client, server), (last.clone(), server, client)];
-            for (payload, source, destination) in captured.into_iter().filter(|_| kind >= from) {
-                payload.map(|payload| {
-                    shadow.handle(CaptureEvent::Datagram(Datagram {
-                        link_layer: None,
-                        at,
-                        interface: 0,
-                        source: (source, 547),
-                        destination,
-                        payload,
-                    }))
-                });
+            for (payload, source, destination) in captured {
+                let Some(payload) = payload else { continue };
+                shadow.handle(CaptureEvent::Datagram(Datagram {
+                    link_layer: None,
+                    at,
+                    interface: 0,
+                    source: (source, 547),
+                    destination,
+                    payload,
+                }));
             }
         }
     }

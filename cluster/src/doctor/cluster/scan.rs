@@ -110,7 +110,9 @@ impl ClusterScan {
         // Only a leader tracks the other nodes and collects their warnings.
         if self.leader().is_none() {
             status.leader.clear();
-            nodes.iter_mut().for_each(|node| node.reachable = self.response_from(&node.name).is_some());
+            for node in nodes.iter_mut() {
+                node.reachable = self.response_from(&node.name).is_some();
+            }
             let mut seen = BTreeSet::new();
             let warnings = self.responses.iter().flat_map(NodeResponse::warnings);
             status.coded_warnings = warnings.filter(|warning| seen.insert(warning.text.clone())).collect();

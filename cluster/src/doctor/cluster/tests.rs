@@ -109,7 +109,9 @@ fn checks_that_need_the_leader_are_skipped_without_it() {
     for check in CHECKS {
         expect(&cluster, check, "not checked");
     }
-    cluster.responses.iter_mut().for_each(|answer| answer.status.leader.clear());
+    for answer in &mut cluster.responses {
+        answer.status.leader.clear();
+    }
     expect(&cluster, Check::Quorum, "has no leader: 2 of 3");
     make_unreachable(&mut cluster, 0);
     expect(&cluster, Check::Quorum, "no quorum");
@@ -121,9 +123,8 @@ fn reports_the_outlier_clock() {
     cluster.responses[0].status.processes[3].info.as_mut().unwrap().unix_ms = NOW_MS - 60_000;
     expect(&cluster, Check::Clocks, "the clock of fe is 59s behind");
     let mut cluster = healthy(3);
-    cluster
-        .responses
-        .iter_mut()
-        .for_each(|answer| answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005));
+    for answer in &mut cluster.responses {
+        answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005);
+    }
     expect(&cluster, Check::Clocks, "x, clocks: the clock of this machine is 1m ahead");
 }

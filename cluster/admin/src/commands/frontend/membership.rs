@@ -257,7 +257,9 @@ async fn apply(
     };
     let apply = async || access.call(async |mut store| store.apply_network(request.clone()).await).await;
     let response = retry_during_election(apply).await?;
-    response.warnings.into_iter().for_each(&mut *warn);
+    for warning in response.warnings {
+        warn(warning);
+    }
     warn(format!(
         "Network version {} is active. Update your network file to match, or the next `apply` will undo \
          this change; `leasehold network diff FILE` shows the differences.",

@@ -195,7 +195,7 @@ impl Header {
         // phpIPAM's `device` is the switch to which the host is connected.
         let is_switch = |title: &str| tool == Some(Tool::PhpIpam) && title == "device";
         let meanings: Vec<_> =
-            titles.iter().map(|title| meaning(title, tool).filter(|_| !is_switch(title))).collect();
+            titles.iter().map(|title| if is_switch(title) { None } else { meaning(title, tool) }).collect();
         let mut best = BTreeMap::new();
         for &(key, rank) in meanings.iter().flatten() {
             best.entry(key).and_modify(|best| *best = rank.min(*best)).or_insert(rank);
@@ -206,8 +206,12 @@ impl Header {
             .collect();
         let is_guess =
             |title: &str| tool != Some(Tool::Infoblox) && AMBIGUOUS.split(' ').any(|known| known == title);
-        let guesses =
-            keys.iter().zip(&titles).filter_map(|(key, title)| key.filter(|_| is_guess(title))).collect();
+        let guesses = keys
+            .iter()
+            .zip(&titles)
+            .filter(|(_, title)| is_guess(title))
+            .filter_map(|(key, _)| *key)
+            .collect();
         let has_address_column = best.contains_key("addresses") || best.contains_key("prefixes");
         let has_word = |at: usize, words: &[&str]| words.iter().any(|word| titles[at].contains(word));
         let is_non_host =

@@ -46,7 +46,11 @@ pub(super) fn disabled_hosts(mut records: Records<'_>) -> HashSet<String> {
             }
             (_, false) => {
                 let [name, disabled] = columns.map(|at| record.get(at?).map(trimmed));
-                names.extend(name.filter(|_| disabled.and_then(flag) == Some(true)).map(str::to_lowercase));
+                if let Some(name) = name
+                    && disabled.and_then(flag) == Some(true)
+                {
+                    names.insert(name.to_lowercase());
+                }
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use leasehold_proto::network::Network;
+use leasehold_proto::network::{Link, Network};
 use leasehold_proto::{convert, v1};
 use prost::Message;
 
@@ -47,17 +47,27 @@ impl Merger {
     }
 }
 
+/// The link of the first fixed address or prefix that identifies one.
+fn implied_link<'n>(host: &v1::Host, network: &'n Network) -> Option<&'n Link> {
+    let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
+    for prefix in host.fixed.iter().flat_map(convert::prefix) {
+        if let Some(link) = pool_link(prefix).or(network.link_at(prefix)) {
+            return Some(link);
+        }
+        // An off-link address stays separate, so that only its own row is refused.
+        if network.links.len() == 1 && !prefix.is_address() {
+            return network.links.first();
+        }
+    }
+    None
+}
+
 /// Bytes that identify a host's client and link.
 pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
-    let link = network.filter(|_| host.link.is_empty()).and_then(|network| {
-        let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
-        let mut fixed = host.fixed.iter().flat_map(convert::prefix);
-        fixed.find_map(|prefix| {
-            // An off-link address stays separate, so that only its own row is refused.
-            let only = network.links.first().filter(|_| network.links.len() == 1 && !prefix.is_address());
-            pool_link(prefix).or(network.link_at(prefix)).or(only)
-        })
-    });
+    let link = match network {
+        Some(network) if host.link.is_empty() => implied_link(host, network),
+        _ => None,
+    };
     let link = link.map_or(&host.link, |link| &link.name).clone();
     let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, iaid, .. } = host.clone();
     v1::Host { link, duid, link_layer, interface_id, remote_id, subscriber_id, iaid, ..Default::default() }

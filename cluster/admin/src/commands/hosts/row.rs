@@ -210,7 +210,10 @@ impl RowReader<'_> {
     /// `Name` is either the client's DNS name or free text.
     fn adapt_windows(&mut self, cells: &mut Cells<'_>) {
         let name = cells.get("name").filter(|name| name.contains('.') && !name.contains(' '));
-        if let Some(name) = name.filter(|_| cells.get("hostname").is_none()).map(str::to_owned) {
+        if let Some(name) = name
+            && cells.get("hostname").is_none()
+        {
+            let name = name.to_owned();
             self.warnings
                 .about_row("fqdn", format_args!("guessing that `{name}` is also the host's DNS name"));
             cells.set("hostname", name);

@@ -45,8 +45,10 @@ fn lifetime<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c, 
 
 /// `which`: `interface`, `remote` or `subscriber`. A remote-id begins with an enterprise number.
 fn identifier<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c, str>, String> {
-    let (enterprise, item) =
-        cell.split_at(cell.find(':').filter(|_| which == "remote").map_or(0, |at| at + 1));
+    let (enterprise, item) = match cell.find(':') {
+        Some(at) if which == "remote" => cell.split_at(at + 1),
+        _ => ("", cell),
+    };
     let has_hex_prefix = item.to_ascii_lowercase().starts_with("0x");
     let is_text = annotation == "string" || ["text", "ascii"].iter().any(|word| annotation.contains(word));
     let is_hexadecimal = annotation.contains("hex") && !has_hex_prefix;

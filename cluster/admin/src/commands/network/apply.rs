@@ -52,10 +52,16 @@ pub(super) async fn apply(
     let plan =
         Plan::new(access, file, source, options.expected_version, options.only.as_deref(), note).await?;
     if !options.dry_run {
-        view::changes(&plan.change).for_each(output::eprint);
+        for change in view::changes(&plan.change) {
+            output::eprint(change);
+        }
     }
-    plan.warnings.iter().for_each(output::eprint);
-    plan.file_warnings.iter().for_each(output::eprint);
+    for warning in &plan.warnings {
+        output::eprint(warning);
+    }
+    for warning in &plan.file_warnings {
+        output::eprint(warning);
+    }
     let refuse_lease_loss = options.lease_loss.is_refused(&global.store)?;
     let is_refused = refuse_lease_loss && plan.change.takes_leases;
     if options.dry_run {
@@ -91,6 +97,8 @@ pub(super) async fn apply(
         confirmed_version = Some(plan.based_on);
     }
     let applied = plan.apply(access, confirmed_version, refuse_lease_loss).await?;
-    applied.late_warnings.iter().for_each(output::eprint);
+    for warning in &applied.late_warnings {
+        output::eprint(warning);
+    }
     global.render(&applied, view::applied)
 }

@@ -159,7 +159,9 @@ pub(super) async fn run(
                 [false, true] => joined::keep(access, &mut new, Some(&old), stale).await?,
                 _ => Vec::new(),
             };
-            notes.iter().for_each(output::eprint);
+            for note in notes.iter() {
+                output::eprint(note);
+            }
             let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
             let diff = compare(&require_valid(before)?, &require_valid(after)?);
             if are_files == [true, false] && to == "current" && !diff.is_empty() {

@@ -116,9 +116,14 @@ pub(super) fn applied(view: &AppliedView) -> String {
             "The configuration is valid and would become version {version}. Nothing was changed (--dry-run)."
         ),
     };
-    let waits = view.waits.as_ref().map(|all| waits::summary(all));
-    let changes = changes(view).filter(|_| view.dry_run);
-    std::iter::once(result).chain(changes).chain(waits).collect::<Vec<_>>().join("\n")
+    let mut lines = vec![result];
+    if view.dry_run {
+        lines.extend(changes(view));
+    }
+    if let Some(all) = &view.waits {
+        lines.push(waits::summary(all));
+    }
+    lines.join("\n")
 }
 
 /// At most this many differences are printed when a network is applied. `network diff` prints them all.
@@ -126,11 +131,10 @@ const DIFFERENCES_MAX: usize = 50;
 
 /// Describes the configuration changes and their effect on leases.
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
-    let lines = view
-        .differences
-        .as_ref()
-        .filter(|_| !view.unchanged)
-        .map(|lines| differences(lines, DIFFERENCES_MAX));
+    let lines = match &view.differences {
+        Some(lines) if !view.unchanged => Some(differences(lines, DIFFERENCES_MAX)),
+        _ => None,
+    };
     let left_out = (!view.left_out.is_empty()).then(|| {
         format!("Changes skipped because of --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
     });

@@ -107,11 +107,9 @@ fn replaced_pool_is_listed_with_addresses() {
     let pool = new.pools.iter_mut().find(|pool| pool.name == "wan-na").unwrap();
     pool.name = "uplink".into();
     pool.last[15] ^= 1;
-    new.relationships.iter_mut().flat_map(|r| &mut r.pools).filter(|name| *name == "wan-na").for_each(
-        |name| {
-            *name = "uplink".into();
-        },
-    );
+    for name in new.relationships.iter_mut().flat_map(|r| &mut r.pools).filter(|name| *name == "wan-na") {
+        *name = "uplink".into();
+    }
     let lines = differences(&old, &resolve_against(old.to_wire(), new).unwrap());
     for prefix in ["pool wan-na: removed (2001:db8:", "pool uplink: new (2001:db8:"] {
         assert!(lines.iter().any(|line| line.starts_with(prefix)), "{lines:?}");

@@ -97,7 +97,8 @@ fn op_05_sv_202_options_are_sorted_by_code_and_keep_force_flag() {
         "[options]\nforce = [\"vendor_options.9\", \"250\"]\ndomain_search = [\"a\"]\ndns_servers = [\"::1\"]\n\
          raw = { 250 = \"0x01\" }\nvendor_options = { 10 = { 1 = \"a\" }, 9 = { 1 = \"b\" } }\n",
     );
-    let enterprise = |option: &v1::DhcpOption| option.data.get(3).copied().filter(|_| option.code == 17);
+    let enterprise =
+        |option: &v1::DhcpOption| if option.code == 17 { option.data.get(3).copied() } else { None };
     let short: Vec<_> =
         options.iter().map(|option| (option.code, enterprise(option), option.forced)).collect();
     let expected =
@@ -310,7 +311,9 @@ fn assert_defaults_documented<T>(section: &str, keys: &[Key<T>]) {
             KeyDefault::Derived => None,
         };
         // An empty cell means that another section gives the default.
-        if let Some(default) = default.filter(|_| !row[2].is_empty()) {
+        if let Some(default) = default
+            && !row[2].is_empty()
+        {
             let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
             let mut documented = row[1].split(", ").zip(row[2].split(", "));
             assert!(

@@ -88,7 +88,11 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
     for (key, secs) in
         [("preferred_lifetime", wire.preferred_lifetime_secs), ("valid_lifetime", wire.valid_lifetime_secs)]
     {
-        keys.extend(text(Notation::Lifetime, (secs != 0).then_some(secs.into())).map(|value| (key, value)));
+        if secs != 0
+            && let Some(value) = text(Notation::Lifetime, Some(secs.into()))
+        {
+            keys.push((key, value));
+        }
     }
     keys.push(("identify_by", wire.identify_by.into()));
     keys.push(("description", wire.description.into()));

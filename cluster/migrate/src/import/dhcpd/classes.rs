@@ -143,17 +143,19 @@ impl<'s> Conversion<'s> {
                 true => Members::new(condition.as_ref(), value.as_ref().map(|value| (value, keys))),
                 false => Members::default(),
             };
-            for (keys, subclass) in subclasses.iter().filter(|_| value.is_some()) {
-                if !self
-                    .budget
-                    .spend(subclass, || condition.iter().chain(&value).map(|text| 4 * text.len()).sum())
-                {
-                    return;
-                }
-                subclass.mark_converted();
-                if !subclass.children().is_empty() {
-                    let name = self.class_names.allocate(&format!("{name}-{}", subclass.joined(2)));
-                    self.class(&name, subclass, members(std::slice::from_ref(keys)), global);
+            if value.is_some() {
+                for (keys, subclass) in &subclasses {
+                    if !self
+                        .budget
+                        .spend(subclass, || condition.iter().chain(&value).map(|text| 4 * text.len()).sum())
+                    {
+                        return;
+                    }
+                    subclass.mark_converted();
+                    if !subclass.children().is_empty() {
+                        let name = self.class_names.allocate(&format!("{name}-{}", subclass.joined(2)));
+                        self.class(&name, subclass, members(std::slice::from_ref(keys)), global);
+                    }
                 }
             }
             let keys: Vec<Vec<u8>> = subclasses.into_iter().map(|(keys, _)| keys).collect();
@@ -172,7 +174,9 @@ impl<'s> Conversion<'s> {
             self.classes.append(&mut inner);
         }
         let mut table = self.class_table(name, block, parent);
-        members.test.into_iter().for_each(|test| table.set("test", test));
+        if let Some(test) = members.test {
+            table.set("test", test);
+        }
         table.set("duid", members.duids);
         table.comments.extend(block.take_comments());
         self.classes.push(table);
@@ -184,7 +188,9 @@ impl<'s> Conversion<'s> {
         table.comments = block.comments.take();
         table.set("name", name);
         self.class_lifetimes.extend(scope.write_own_lifetimes(parent, &mut table));
-        scope.preference.into_iter().for_each(|value| table.set("preference", value));
+        if let Some(value) = scope.preference {
+            table.set("preference", value);
+        }
         scope.write_options(&self.definitions, &mut table);
         table
     }
@@ -199,8 +205,10 @@ impl<'s> Conversion<'s> {
     ) -> Vec<Table> {
         let (mut tables, mut preconditions): (_, Option<Vec<String>>) = (Vec::new(), None);
         let has_branches = block.children().iter().any(|inner| inner.is("if"));
-        let within =
-            within.filter(|_| has_branches).map(|test| self.abbreviate(vec![test.to_owned()], block));
+        let within = match within {
+            Some(test) if has_branches => Some(self.abbreviate(vec![test.to_owned()], block)),
+            _ => None,
+        };
         for branch in block.children() {
             let words = branch.words();
             let from = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -289,8 +297,8 @@ impl<'s> Conversion<'s> {
         let name = |test: &String| {
             Some(test.strip_prefix("member('")?.strip_suffix("')")?.to_owned()).filter(|name| name != "ALL")
         };
-        if let Some(names) =
-            allowed.iter().map(name).collect::<Option<Vec<_>>>().filter(|_| denied.is_empty())
+        if let Some(names) = allowed.iter().map(name).collect::<Option<Vec<_>>>()
+            && denied.is_empty()
         {
             return Some(names);
         }

@@ -153,7 +153,8 @@ impl Parser<'_> {
         }
         let flags = if self.eat("~") { "(?si)" } else { self.expect("=").map(|()| "(?s)")? };
         let pattern = self.next(|token| {
-            Some(token.unquoted().replace('\'', "\\x27")).filter(|_| token.word().is_empty())
+            let is_quoted = token.word().is_empty();
+            if is_quoted { Some(token.unquoted().replace('\'', "\\x27")) } else { None }
         })?;
         // dhcpd stops matching at the first NUL byte.
         Ok(format!("match('{flags}[^\\x00]*(?:{pattern}).*', {left})"))

@@ -29,11 +29,11 @@ impl<'s> Conversion<'s> {
         let Some((identifier, (key, value))) = identifiers.next() else {
             return block.mark_skipped("missing `hardware` or a supported `host-identifier`");
         };
-        identifiers.for_each(|(other, _)| {
+        for (other, _) in identifiers {
             other.mark_skipped(format!(
                 "the reservation matches on {key} only; add a second reservation for this identifier"
-            ))
-        });
+            ));
+        }
         block.mark_converted();
         let fixed = |key| {
             let all = statements(key)
@@ -45,8 +45,10 @@ impl<'s> Conversion<'s> {
         let mut table = self.origins.table("[[host]]", block);
         table.set("name", self.host_names.allocate(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
-            let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
-            link.or(only).into_iter().for_each(|link| table.set("link", link));
+            let only = if self.links.len() == 1 { self.links.keys().next() } else { None };
+            if let Some(link) = link.or(only.map(String::as_str)) {
+                table.set("link", link);
+            }
         } else if addresses.is_empty() && link.is_some() {
             block.mark_changed(
                 "on other links, this host does not receive the options of the subnet in which it is \
@@ -66,7 +68,10 @@ impl<'s> Conversion<'s> {
         let hostname = self.updates.hostname(block, &parent.naming);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
         // A pool lease already carries the subnet's options.
-        let class = subnet.filter(|_| has_fixed).and_then(|subnet| self.class_of_subnet(subnet));
+        let class = match subnet {
+            Some(subnet) if has_fixed => self.class_of_subnet(subnet),
+            _ => None,
+        };
         table.set("classes", Vec::from_iter(class));
         let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
         let parent =
@@ -88,7 +93,9 @@ impl<'s> Conversion<'s> {
         }
         table.set("addresses", addresses);
         table.set("prefixes", prefixes);
-        hostname.into_iter().for_each(|name| table.set("hostname", name));
+        if let Some(name) = hostname {
+            table.set("hostname", name);
+        }
         let mut scope = parent.without_lifetimes().child(block, &self.definitions);
         let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
         // Without explicit lifetimes, the host would use those of its link's first pool.
@@ -159,7 +166,7 @@ impl<'s> Conversion<'s> {
             let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
             (prefix.bits() <= *last).then_some(*subnet)
         });
-        let only = self.subnets.keys().next().copied().filter(|_| self.subnets.len() == 1);
+        let only = if self.subnets.len() == 1 { self.subnets.keys().next().copied() } else { None };
         containing.or(delegating).or(declared.subnet).or(only)
     }
 

@@ -112,7 +112,9 @@ impl Layout {
         } else if statement.is("prefix6") && (place.0.is_some() || place.1) {
             ranges.push((statement, place));
         }
-        statement.children().iter().for_each(|inner| self.collect(inner, place, ranges));
+        for inner in statement.children().iter() {
+            self.collect(inner, place, ranges);
+        }
     }
 
     /// What must stay on-link in a `prefix6` range, sorted.

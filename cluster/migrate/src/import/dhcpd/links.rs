@@ -43,7 +43,7 @@ impl<'s> Conversion<'s> {
         link: Option<&str>,
         merged: Option<&Statement>,
     ) {
-        let subnet = block.is("subnet6").then(|| values::prefix(&block.joined(1))).flatten();
+        let subnet = if block.is("subnet6") { values::prefix(&block.joined(1)) } else { None };
         let scope = &scope.in_subnet(subnet);
         self.subnets
             .extend(subnet.zip(link).map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))));
@@ -89,7 +89,9 @@ impl<'s> Conversion<'s> {
             }
         }
         if let Some(link) = link {
-            ranges.into_iter().for_each(|range| self.pool(range, scope, link, &[]));
+            for range in ranges {
+                self.pool(range, scope, link, &[]);
+            }
         }
     }
 
@@ -163,9 +165,8 @@ impl<'s> Conversion<'s> {
             table.comments = statement.take_comments();
             table.set("name", name.as_str());
             table.set("link", link);
-            let whole = layout::prefixes(span)
-                .next()
-                .filter(|_| statement.is("range6") && statement.joined(1).contains('/'));
+            let is_written_as_prefix = statement.is("range6") && statement.joined(1).contains('/');
+            let whole = if is_written_as_prefix { layout::prefixes(span).next() } else { None };
             let ends = || {
                 format!(
                     "{}-{}",

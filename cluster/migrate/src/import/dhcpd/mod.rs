@@ -125,9 +125,9 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
 /// Leasequery is a setting of the node files, so it is converted to a comment with the lines for them.
 fn leasequery(root: &Statement) -> String {
     let (mut statements, mut text) = (Vec::new(), String::new());
-    ["allow", "deny", "ignore", "leasequery"]
-        .iter()
-        .for_each(|keyword| root.find_all(keyword, &mut statements));
+    for keyword in ["allow", "deny", "ignore", "leasequery"] {
+        root.find_all(keyword, &mut statements);
+    }
     for statement in statements {
         match statement.words().join(" ").as_str() {
             "allow leasequery" | "leasequery on" | "leasequery true" => {

@@ -152,8 +152,11 @@ impl<'s> Updates<'s> {
     }
 
     fn domain(&self, naming: &Naming<'s>) -> Option<(String, &'s Statement)> {
-        let statement =
-            naming.get("ddns-domainname").or_else(|| self.style.and_then(|_| naming.get("domain-name")))?;
+        let statement = match naming.get("ddns-domainname") {
+            Some(statement) => statement,
+            None if self.style.is_some() => naming.get("domain-name")?,
+            None => return None,
+        };
         Some((constant(statement)?, statement))
     }
 
@@ -171,7 +174,10 @@ impl<'s> Updates<'s> {
                 .map(|key| self.global.flag(key));
         let Some((domain, statement)) = domain else { return table };
         table.set("domain", domain.as_str());
-        let Some(style) = self.style.filter(|_| is_on) else { return table };
+        if !is_on {
+            return table;
+        }
+        let Some(style) = self.style else { return table };
         let domain = dns::normalise(&domain);
         if !std::iter::successors(Some(&*domain), |name| Some(name.split_once('.')?.1))
             .any(|name| self.zones.contains(name))
@@ -192,7 +198,9 @@ impl<'s> Updates<'s> {
         if let Some(ttl) = naming.get("ddns-ttl") {
             match number(ttl.joined(1).trim_start_matches('=')).and_then(|secs| u32::try_from(secs).ok()) {
                 Some(secs) => {
-                    ["ttl_min", "ttl_max"].into_iter().for_each(|key| table.set(key, lifetime(secs.max(1))))
+                    for key in ["ttl_min", "ttl_max"] {
+                        table.set(key, lifetime(secs.max(1)));
+                    }
                 }
                 None => ttl.mark_skipped("only a constant is supported; set `ttl_min` and `ttl_max`"),
             }
@@ -237,9 +245,11 @@ impl<'s> Updates<'s> {
         let declared = naming.0.into_iter().flatten().find(|statement| is_declared_name(statement));
         let name = match declared.inspect(|statement| statement.mark_converted()) {
             Some(_) => corrected(&host.joined(1), host)?,
-            None => {
-                constant(own.get("ddns-hostname").or_else(|| self.style.and_then(|_| own.get("host-name")))?)?
-            }
+            None => match own.get("ddns-hostname") {
+                Some(statement) => constant(statement)?,
+                None if self.style.is_some() => constant(own.get("host-name")?)?,
+                None => return None,
+            },
         };
         // A single label gets the domain of the host's link.
         let [domain, global] =

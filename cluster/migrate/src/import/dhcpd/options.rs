@@ -159,7 +159,7 @@ impl Definitions {
                 continue;
             }
             let native_name = if space == DHCP6_SPACE { short } else { name }.replace(['-', '.'], "_");
-            let wire = values::native_type(&types, repeated == 1).filter(|_| repeated < 2);
+            let wire = if repeated < 2 { values::native_type(&types, repeated == 1) } else { None };
             let wire = wire.map(|r#type| v1::OptionDefinition {
                 name: native_name,
                 enterprise,
@@ -228,10 +228,10 @@ impl Definition {
         let encode_field = |(kind, token): (&&str, &Token)| {
             let bytes = match (*kind, token.unquoted().to_ascii_lowercase().as_str()) {
                 ("binary", _) => token.bytes(),
-                ("string", _) => token
-                    .bytes()
-                    .filter(|_| token.word().is_empty())
-                    .or_else(|| Some(token.unquoted().into())),
+                ("string", _) => match token {
+                    Token::Text(bytes) => Some(bytes.clone()),
+                    Token::Word(_) => Some(token.unquoted().into()),
+                },
                 (_, word) if kind.contains("int") => {
                     number(word).and_then(|number| values::encode_value(kind, &number.to_string()))
                 }

@@ -68,7 +68,9 @@ impl<'s> Scope<'s> {
             scope.apply(statement, kind, definitions);
             // Top-level parameters are common to all scopes, so they need no tracking.
             let is_converted = matches!(statement.verdict(), Some(Verdict::Converted | Verdict::Changed(_)));
-            scope.statements.extend((is_converted && kind != BlockKind::Top).then_some(statement));
+            if is_converted && kind != BlockKind::Top {
+                scope.statements.push(statement);
+            }
         }
         scope
     }

@@ -109,8 +109,12 @@ impl Statement {
 
     /// Appends the statements with this keyword, at any depth.
     pub(super) fn find_all<'s>(&'s self, keyword: &str, found: &mut Vec<&'s Self>) {
-        found.extend(self.is(keyword).then_some(self));
-        self.children().iter().for_each(|inner| inner.find_all(keyword, found));
+        if self.is(keyword) {
+            found.push(self);
+        }
+        for inner in self.children().iter() {
+            inner.find_all(keyword, found);
+        }
     }
 
     pub(super) fn children(&self) -> &[Self] {

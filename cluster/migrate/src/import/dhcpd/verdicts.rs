@@ -139,8 +139,11 @@ pub(super) fn unneeded(statement: &Statement, reason: &str) -> Verdict {
 fn next_keyword(statement: &Statement) -> Option<String> {
     let keywords = "default-lease-time preferred-lifetime option include allow deny ignore hardware key server-duid \
                     ddns-update-style ddns-updates ddns-domainname ddns-hostname update-conflict-detection";
+    if statement.block.is_some() {
+        return None;
+    }
     let before_expression = statement.words().into_iter().take_while(|word| word != "=" && word != "(");
-    let mut arguments = before_expression.skip(1).filter(|_| statement.block.is_none());
+    let mut arguments = before_expression.skip(1);
     arguments.find(|word| keywords.split(' ').any(|keyword| keyword == word))
 }
 

@@ -207,7 +207,9 @@ impl<'k> Classes<'k> {
         }
         for option in options {
             self.option_scopes.entry(option.key).or_default().push(scope_test.to_owned());
-            self.cancelled.extend(option.data.is_none().then_some((option.key, option.node)));
+            if option.data.is_none() {
+                self.cancelled.push((option.key, option.node));
+            }
         }
     }
 
@@ -225,7 +227,9 @@ impl<'k> Classes<'k> {
             );
         }
         let mut out = ClassTables::default();
-        self.markers.iter().for_each(|name| out.add(name, None, Vec::new()));
+        for name in &self.markers {
+            out.add(name, None, Vec::new());
+        }
         let mut classes = Vec::from_iter(std::mem::take(&mut self.memberships));
         classes.sort_by_key(|(_, class)| (class.stage, class.position));
         for (kea_name, class) in classes {
@@ -246,7 +250,9 @@ impl<'k> Classes<'k> {
                 node.mark_key_changed("name", format!("renamed to {name}"));
             }
             write_lifetimes(node, class.stage, out.last());
-            definitions.preference(node).into_iter().for_each(|value| out.last().set("preference", value));
+            if let Some(value) = definitions.preference(node) {
+                out.last().set("preference", value);
+            }
             self.write_options(&name, [node, server], definitions, &mut out);
         }
         for (test, name) in &self.combined_guards {
@@ -303,7 +309,8 @@ impl<'k> Classes<'k> {
                 node.mark_changed(format!("without a test, Kea 2 does not assign a required class; to match Kea 3, set the test {scopes}"));
                 None
             }
-            (test, _) => test.filter(|_| !is_additional),
+            _ if is_additional => None,
+            (test, _) => test,
         }
     }
 
@@ -404,17 +411,19 @@ impl<'k> Classes<'k> {
         {
             parts[at] = match self.by_kea_name.get(kea_name) {
                 _ if kea_name.starts_with("HA_") => {
-                    class.inspect(|class| class.mark_key_changed("test", "`HA_` classes match all clients"));
+                    if let Some(class) = class {
+                        class.mark_key_changed("test", "`HA_` classes match all clients");
+                    }
                     "ALL".to_owned()
                 }
                 Some(name) if out.names.contains(name) => name.clone(),
                 Some(_) => {
-                    class.inspect(|class| {
+                    if let Some(class) = class {
                         class.mark_key_changed(
                             "test",
                             format!("member('{kea_name}') is false, because that class is evaluated later"),
-                        )
-                    });
+                        );
+                    }
                     let name = self.name(UNEVALUATED);
                     if !out.names.contains(&name) {
                         out.add(&name, None, Vec::new());
@@ -429,10 +438,9 @@ impl<'k> Classes<'k> {
 }
 
 pub(super) fn mark_guard(scope: &Node, description: &str) {
-    GUARDS
-        .into_iter()
-        .filter(|key| !scope.strings(&[key]).is_empty())
-        .for_each(|key| scope.mark_key_changed(key, description));
+    for key in GUARDS.into_iter().filter(|key| !scope.strings(&[key]).is_empty()) {
+        scope.mark_key_changed(key, description);
+    }
 }
 
 /// The keys under which `never-send` would suppress these options.

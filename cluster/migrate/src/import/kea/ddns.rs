@@ -92,7 +92,9 @@ impl Updates {
     }
 
     pub(super) fn write(&self, table: &mut Table) {
-        self.0.iter().for_each(|(key, value)| table.set(key, value.clone()));
+        for (key, value) in self.0.iter() {
+            table.set(key, value.clone());
+        }
     }
 }
 
@@ -117,7 +119,9 @@ pub(super) fn convert(
     let enabled = connection.filter(|node| is_enabled(node));
     match (&settings.ddns, enabled, root.get(D2)) {
         (Some(file), _, embedded) => {
-            embedded.inspect(|node| node.mark_unneeded("overridden by --ddns"));
+            if let Some(node) = embedded {
+                node.mark_unneeded("overridden by --ddns");
+            }
             convert_file(file, report)
         }
         (None, Some(_), Some(embedded)) => Ok(zones_and_keys(embedded)),
@@ -131,7 +135,9 @@ pub(super) fn convert(
             })
         }
         (None, None, embedded) => {
-            embedded.inspect(|node| node.mark_unneeded(dns::DISABLED));
+            if let Some(node) = embedded {
+                node.mark_unneeded(dns::DISABLED);
+            }
             Ok(Default::default())
         }
     }

@@ -166,8 +166,11 @@ impl<'k> Definition<'k> {
         let (Some(code), Some(name), Some(kind)) = (code, node.text("name"), node.text("type")) else {
             return node.refuse("missing `name`, `code` or `type`");
         };
-        let types =
-            node.text("record-types").filter(|_| kind == "record").unwrap_or(kind).split(',').map(str::trim);
+        let types = match node.text("record-types") {
+            Some(fields) if kind == "record" => fields,
+            _ => kind,
+        };
+        let types = types.split(',').map(str::trim);
         let (is_array, encapsulates) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
         Some(Self { space: space(node), code, name, types: types.collect(), is_array, encapsulates })
     }

@@ -55,8 +55,11 @@ pub(super) fn early_hosts<'k>(
     identifiers: &Identifiers<'_>,
 ) -> BTreeMap<Identifier, &'k Node> {
     let is_early = server.flag("early-global-reservations-lookup") == Some(true);
-    let hosts = server.list("reservations").iter().filter(|_| is_early);
-    hosts.filter_map(|host| Some((identifiers.of(host)?, host))).collect()
+    let hosts = server.list("reservations");
+    if !is_early {
+        return BTreeMap::new();
+    }
+    hosts.iter().filter_map(|host| Some((identifiers.of(host)?, host))).collect()
 }
 
 /// The link of a host or pool, and the subnet it inherits from.
@@ -83,6 +86,9 @@ impl<'k> Conversion<'k> {
         for node in own {
             self.add_host(node, Some(context), subnet_enabled);
         }
+        if !global_enabled {
+            return;
+        }
         let on_link = context.subnet.prefix;
         let inside =
             self.global_by_address.range((on_link, 0)..=(Prefix::address(on_link.last_bits()), usize::MAX));
@@ -92,7 +98,7 @@ impl<'k> Conversion<'k> {
             inside.map(|(_, at)| *at).collect()
         };
         let mut settings = None;
-        for at in indexes.into_iter().filter(|_| global_enabled) {
+        for at in indexes {
             self.add_host(&global[at], Some(context), true);
             if !context.is_only_subnet {
                 global[at].mark_changed("the reservation applies only on the link that contains its address");
@@ -133,7 +139,9 @@ impl<'k> Conversion<'k> {
             "name",
             self.host_names.allocate(node.text("hostname").unwrap_or(&identifier.1.replace(':', ""))),
         );
-        context.into_iter().for_each(|context| table.set("link", context.link));
+        if let Some(context) = context {
+            table.set("link", context.link);
+        }
         table.set(identifier.0, identifier.1.as_str());
         // Other hosts inherit the setting from their link.
         if context.is_none() && self.identifiers.is_line(identifier.0) {
@@ -169,14 +177,16 @@ impl<'k> Conversion<'k> {
         let scopes = context.map_or_else(|| vec![self.server], |context| context.subnet.scopes.clone());
         table.set("addresses", node.strings(&["ip-addresses"]));
         table.set("prefixes", node.strings(&["prefixes"]));
-        names::hostname(node, &scopes).into_iter().for_each(|name| table.set("hostname", name));
+        if let Some(name) = names::hostname(node, &scopes) {
+            table.set("hostname", name);
+        }
         if ["ip-addresses", "prefixes"].iter().any(|key| node.list(key).len() > 1) {
             node.mark_changed(
                 "one IA receives all reserved addresses or prefixes, whereas Kea assigns one per IA",
             );
         }
         // A pool lease already carries the subnet's options and lifetimes.
-        let context = context.filter(|_| has_fixed_leases(node));
+        let context = if context.is_some() && has_fixed_leases(node) { context } else { None };
         if context.is_some_and(|context| context.lifetimes_differ) {
             Lifetimes::from_scopes(&scopes).write_for_host(table);
             node.mark_changed(

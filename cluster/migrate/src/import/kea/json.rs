@@ -181,7 +181,9 @@ impl Parser {
             while self.eat(',')? {
                 has_comma = true;
             }
-            if let Some((_, last)) = members.last().filter(|_| self.is_trailing && !self.comments.is_empty())
+            if let Some((_, last)) = members.last()
+                && self.is_trailing
+                && !self.comments.is_empty()
             {
                 last.comments.borrow_mut().push(self.comments.remove(0));
             }

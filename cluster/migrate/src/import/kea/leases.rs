@@ -52,7 +52,10 @@ pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Re
         }
     }
     // A configured DUID may differ from the one in the server ID file.
-    set.server_duid = server_id(dir).filter(|_| server.get("server-id").is_none());
+    set.server_duid = match server_id(dir) {
+        Some(duid) if server.get("server-id").is_none() => Some(duid),
+        _ => None,
+    };
     Ok(())
 }
 

@@ -23,9 +23,9 @@ impl Lifetimes {
             configured => {
                 let description =
                     "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead";
-                configured
-                    .into_iter()
-                    .for_each(|(_, scope)| scope.mark_key_changed("preferred-lifetime", description));
+                if let Some((_, scope)) = configured {
+                    scope.mark_key_changed("preferred-lifetime", description);
+                }
                 u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
             }
         };
@@ -46,9 +46,9 @@ impl Lifetimes {
             let percent = inherited(scopes, percent, Node::float).map_or(default, |(fraction, _)| fraction);
             let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
                 let description = "T1 and T2 are always sent";
-                timers_disabled
-                    .into_iter()
-                    .for_each(|(_, scope)| scope.mark_key_changed("calculate-tee-times", description));
+                if let Some((_, scope)) = timers_disabled {
+                    scope.mark_key_changed("calculate-tee-times", description);
+                }
                 return clamp(percent);
             };
             let fraction = if secs == 0 { clamp(default) } else { clamp(f64::from(secs) / preferred) };

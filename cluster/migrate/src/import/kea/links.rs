@@ -58,9 +58,9 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         });
         for (selector, _) in selectors {
             guarded.remove(&selector);
-            guarded.extend(
-                subnets.iter().all(|subnet| is_guarded(subnet.local_scopes())).then_some((selector, at)),
-            );
+            if subnets.iter().all(|subnet| is_guarded(subnet.local_scopes())) {
+                guarded.insert(selector, at);
+            }
         }
         links.resize_with(links.len().max(at + 1), Vec::new);
         links[at].extend(subnets);
@@ -178,12 +178,12 @@ impl<'k> Conversion<'k> {
             table.set("rapid_commit", true);
         } else {
             let on = rapid.iter().flatten().filter(|(is_on, _)| *is_on);
-            on.for_each(|(_, scope)| {
+            for (_, scope) in on {
                 scope.mark_key_changed(
                     "rapid-commit",
                     format!("disabled on link {name} because not all of its subnets enable it"),
-                )
-            });
+                );
+            }
         }
         if let Some(setting) = self.identifiers.identify_by {
             table.set("identify_by", setting);
@@ -195,11 +195,13 @@ impl<'k> Conversion<'k> {
             table.set("register_addresses", true);
         }
         let classes = self.classes.guard(common);
-        for scope in common.iter().filter(|_| !classes.is_empty()) {
-            mark_guard(
-                scope,
-                "other clients get no response, whereas Kea tries other subnets or sends global options",
-            );
+        if !classes.is_empty() {
+            for scope in common {
+                mark_guard(
+                    scope,
+                    "other clients get no response, whereas Kea tries other subnets or sends global options",
+                );
+            }
         }
         table.set("classes", classes);
         let mut options = self.definitions.options(&[common, &[self.server]].concat(), common.len());

@@ -59,12 +59,16 @@ corrected(suffix.trim_matches('.'), node)
 
     fn table(&self, header: &'static str) -> Table {
         let mut table = Table::new(header);
-        self.domain.as_deref().into_iter().for_each(|domain| table.set("domain", domain));
+        if let Some(domain) = self.domain.as_deref() {
+            table.set("domain", domain);
+        }
         table.set("prefix", self.prefix);
         if self.replace {
             table.set("replace", true);
         }
-        self.rule.into_iter().for_each(|rule| table.set("rule", rule));
+        if let Some(rule) = self.rule {
+            table.set("rule", rule);
+        }
         self.updates.write(&mut table);
         table
     }

@@ -66,7 +66,9 @@ impl<'k> Definitions<'k> {
                     && (setting.data.is_none() || overriding(setting.key).is_disjoint(&cancelled))
             }));
         }
-        settings.iter_mut().for_each(|setting| setting.is_forced = forced.contains(&setting.key));
+        for setting in settings.iter_mut() {
+            setting.is_forced = forced.contains(&setting.key);
+        }
         settings
     }
 
@@ -126,7 +128,8 @@ impl<'k> Definitions<'k> {
         let definition = self.resolve(node).map_or_else(|reason| node.refuse(reason), Some)?;
         let space = space(node);
         if let Some(reserved) = catalogue::reserved(definition.code)
-            .filter(|_| space == DHCP6_SPACE && definition.code != PREFERENCE)
+            && space == DHCP6_SPACE
+            && definition.code != PREFERENCE
         {
             return node
                 .refuse(format!("cannot import option {} ({})", definition.code, reserved.description));

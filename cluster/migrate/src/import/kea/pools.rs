@@ -62,7 +62,9 @@ impl<'k> Conversion<'k> {
             if lifetimes_differ {
                 lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
             }
-            cache_threshold.into_iter().for_each(|part| table.set("cache_threshold", part));
+            if let Some(part) = cache_threshold {
+                table.set("cache_threshold", part);
+            }
             if allocator == Some("iterative") {
                 table.set("allocator", "in-order");
             }

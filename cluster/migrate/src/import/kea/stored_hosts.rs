@@ -32,9 +32,9 @@ pub(super) fn add(root: &mut Node) -> Result<(), String> {
         targets.filter_map(|(id, node)| Some((std::ptr::from_ref(node), by_subnet.remove(&id)?))).collect();
     // Hosts of an unknown subnet are attached globally and marked as skipped.
     for (id, hosts) in by_subnet {
-        hosts
-            .iter()
-            .for_each(|host| host.mark_skipped(format!("subnet {id} is not in the Kea configuration")));
+        for host in hosts.iter() {
+            host.mark_skipped(format!("subnet {id} is not in the Kea configuration"));
+        }
         targets.entry(std::ptr::from_ref(server)).or_default().extend(hosts);
     }
     insert_hosts(root, &mut targets);
@@ -47,9 +47,15 @@ fn insert_hosts(node: &mut Node, targets: &mut BTreeMap<*const Node, Vec<Node>>)
     let list = to_node(json!([]), &node.file, node.line);
     match &mut node.value {
         Json::Scalar(_) | Json::Bytes(_) => {}
-        Json::List(items) => items.iter_mut().for_each(|item| insert_hosts(item, targets)),
+        Json::List(items) => {
+            for item in items.iter_mut() {
+                insert_hosts(item, targets);
+            }
+        }
         Json::Map(members) => {
-            members.iter_mut().for_each(|(_, member)| insert_hosts(member, targets));
+            for (_, member) in members.iter_mut() {
+                insert_hosts(member, targets);
+            }
             let Some(hosts) = hosts else { return };
             if !members.iter().any(|(key, _)| key == "reservations") {
                 members.push(("reservations".to_owned(), list));

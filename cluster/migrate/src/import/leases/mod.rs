@@ -227,7 +227,7 @@ fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     let mut text = kea::leases::read_memfile_text(file)?;
     let is_memfile = kea::leases::is_memfile(&text);
     // Blank any title above dhcpd's first statement, keeping the line numbers.
-    let head = text.split('{').next().filter(|_| !is_memfile).unwrap_or_default();
+    let head = if is_memfile { "" } else { text.split('{').next().unwrap_or_default() };
     let statements = ["authoring-byte-order ", "server-duid ", "ia-na ", "ia-pd "];
     let found = statements.iter().flat_map(|statement| head.match_indices(*statement)).map(|(at, _)| at);
     let start = found.filter(|at| *at == 0 || head[..*at].ends_with('\n')).min();
@@ -238,11 +238,13 @@ fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     let mut set = LeaseSet { prints_errors, ..LeaseSet::default() };
     let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
     // A title row may start like either of the other formats.
-    match first.filter(|_| !is_memfile) {
-        Some(line) if line.starts_with(['{', '[', '/', '<']) => {
+    match first {
+        Some(line) if !is_memfile && line.starts_with(['{', '[', '/', '<']) => {
             kea::leases::load_from_config(file, &mut set)?
         }
-        Some(line) if dhcpd::leases::matches_first_line(line) => dhcpd::leases::read(file, &text, &mut set)?,
+        Some(line) if !is_memfile && dhcpd::leases::matches_first_line(line) => {
+            dhcpd::leases::read(file, &text, &mut set)?
+        }
         _ => kea::leases::load_memfile(file, &text, &mut set)?,
     }
     Ok(set)

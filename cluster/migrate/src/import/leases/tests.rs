@@ -8,7 +8,9 @@ const HEADER: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime
 
 fn read(files: &[(&str, &[u8])]) -> Result<LeaseSet, String> {
     let dir = tempfile::tempdir().unwrap();
-    files.iter().for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes).unwrap());
+    for (name, bytes) in files.iter() {
+        std::fs::write(dir.path().join(name), bytes).unwrap();
+    }
     read_leases(&dir.path().join(files[0].0), false)
 }
 
