@@ -33,7 +33,8 @@ pub fn parse_mac(text: &str) -> Result<LinkLayer, String> {
 pub fn parse_duid(text: &str) -> Result<Duid, String> {
     let bare = text.trim().trim_end_matches(',');
     let bare = bare.strip_prefix("duid=").unwrap_or(bare);
-    bare.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(bare).parse()
+    let bare = bare.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(bare);
+    bare.parse::<Duid>().map_err(|error| error.to_string())
 }
 
 /// Explains an empty result if the DUID looks like a hardware address.

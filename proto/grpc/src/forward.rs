@@ -35,7 +35,7 @@ pub enum Credential {
 impl Credential {
     /// Fails with `Unauthenticated` unless the text has the form of an API token.
     pub fn token(text: &str) -> Result<Self, Status> {
-        api_token_hash(text).map(Self::Token).map_err(Status::unauthenticated)
+        api_token_hash(text).map(Self::Token).map_err(|error| Status::unauthenticated(error.to_string()))
     }
 }
 

@@ -3,7 +3,7 @@
 //! The signer's key exists only in its file. It is never replicated, so it cannot end up in a backup.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -97,6 +97,35 @@ pub fn requested_key(csr: &[u8]) -> Option<Vec<u8>> {
     SubjectPublicKeyInfo::from_der(key).is_ok().then(|| key.to_vec())
 }
 
+/// Text that is not a usable signer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ParseSignerError {
+    #[error("expected an intermediate CA's certificate followed by its key")]
+    Malformed,
+    #[error("it was issued by a CA that this node does not trust")]
+    Untrusted,
+}
+
+/// A signer's file that exists, but cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadSignerError {
+    #[error("cannot use {}: it is accessible to all users; run `chmod o=` on it", .path.display())]
+    Exposed { path: PathBuf },
+    #[error("cannot use {}: {error}", .path.display())]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error("cannot use {}: {error}; replace it with `leasehold certs signer`", .path.display())]
+    Invalid { path: PathBuf, error: ParseSignerError },
+}
+
+/// Why a certificate was not signed.
+#[derive(Debug, thiserror::Error)]
+pub enum SignError {
+    #[error("the intermediate CA has expired or is not valid yet; check the store node's clock")]
+    OutsideValidity,
+    #[error("cannot create the certificate: {0}")]
+    Certificate(rcgen::Error),
+}
+
 /// An intermediate CA with its key.
 pub struct Signer {
     /// The whole file, including the key.
@@ -110,23 +139,24 @@ pub struct Signer {
 
 impl Signer {
     /// Reads a signer's file, if it exists.
-    pub fn load(path: &Path, cas: &[CertificateDer<'_>]) -> Result<Option<Self>, String> {
-        let loaded = match fs::metadata(path) {
+    pub fn load(path: &Path, cas: &[CertificateDer<'_>]) -> Result<Option<Self>, LoadSignerError> {
+        match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Ok(file) if file.permissions().mode() & 0o007 != 0 => {
-                Err("it is accessible to all users; run `chmod o=` on it".to_owned())
+                return Err(LoadSignerError::Exposed { path: path.to_owned() });
             }
-            _ => fs::read_to_string(path).map_err(|error| error.to_string()).and_then(|text| {
-                Self::parse(&text, cas)
-                    .map_err(|why| format!("{why}; replace it with `leasehold certs signer`"))
-            }),
-        };
-        loaded.map(Some).map_err(|why| format!("cannot use {}: {why}", path.display()))
+            _ => {}
+        }
+        let text = fs::read_to_string(path)
+            .map_err(|error| LoadSignerError::Unreadable { path: path.to_owned(), error })?;
+        Self::parse(&text, cas)
+            .map(Some)
+            .map_err(|error| LoadSignerError::Invalid { path: path.to_owned(), error })
     }
 
     /// Checks that the key matches the certificate, and that one of `cas` issued it.
-    pub fn parse(text: &str, cas: &[CertificateDer<'_>]) -> Result<Self, &'static str> {
-        const INVALID: &str = "expected an intermediate CA's certificate followed by its key";
+    pub fn parse(text: &str, cas: &[CertificateDer<'_>]) -> Result<Self, ParseSignerError> {
+        const INVALID: ParseSignerError = ParseSignerError::Malformed;
         let certificate = text.split_inclusive("-----END CERTIFICATE-----").next();
         let certificate = certificate.filter(|first| !first.contains("PRIVATE KEY")).ok_or(INVALID)?;
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| INVALID)?;
@@ -138,7 +168,7 @@ impl Signer {
         }
         let mut cas = cas.iter().filter_map(|ca| X509Certificate::from_der(ca).ok());
         if !cas.any(|(_, ca)| own.verify_signature(Some(ca.public_key())).is_ok()) {
-            return Err("it was issued by a CA that this node does not trust");
+            return Err(ParseSignerError::Untrusted);
         }
         Ok(Self {
             text: text.to_owned(),
@@ -158,18 +188,17 @@ impl Signer {
         origin: &Origin,
         now_unix_secs: i64,
         lifetime_secs: i64,
-    ) -> Result<String, String> {
+    ) -> Result<String, SignError> {
         let [from, until] = self.validity;
         if !(from..until).contains(&now_unix_secs) {
-            return Err("the intermediate CA has expired or is not valid yet; check the store node's clock"
-                .to_owned());
+            return Err(SignError::OutsideValidity);
         }
         let sign = || {
             let validity = [now_unix_secs - BACKDATE_SECS, until.min(now_unix_secs + lifetime_secs)];
             holder_params(identity, hosts, validity, Some(origin))?
                 .signed_by(&SubjectPublicKeyInfo::from_der(key)?, &self.issuer)
         };
-        let signed = sign().map_err(|error| format!("cannot create the certificate: {error}"))?;
+        let signed = sign().map_err(SignError::Certificate)?;
         Ok(format!("{}{}\n", signed.pem(), self.certificate))
     }
 }

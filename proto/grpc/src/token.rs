@@ -11,11 +11,20 @@ use crate::identity::Role;
 
 const PREFIX: &str = "lh1-";
 const API_PREFIX: &str = "lha1-";
-const MISTYPED: &str =
-    "the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed";
 /// Detects a token that was truncated or mistyped.
 const CHECKSUM_LEN: usize = 4;
 const ID_LEN: usize = 5;
+
+/// Text that is not a token of the expected kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TokenError {
+    #[error("the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed")]
+    Mistyped,
+    #[error("this is a join token; create an API token with `leasehold token create --api`")]
+    UnexpectedJoinToken,
+    #[error("this is an API token; run `leasehold token create` without --api")]
+    UnexpectedApiToken,
+}
 
 /// A join token. The role and name only inform the client. The store enforces its own copy.
 #[derive(Clone, PartialEq, Eq)]
@@ -46,13 +55,13 @@ pub fn api_token(secret: &[u8; 32]) -> String {
 }
 
 /// Parses an API token and returns the hash of its secret.
-pub fn api_token_hash(text: &str) -> Result<[u8; 32], &'static str> {
+pub fn api_token_hash(text: &str) -> Result<[u8; 32], TokenError> {
     let text = text.trim();
     if text.starts_with(PREFIX) {
-        return Err("this is a join token; create an API token with `leasehold token create --api`");
+        return Err(TokenError::UnexpectedJoinToken);
     }
     let secret = text.strip_prefix(API_PREFIX).and_then(|rest| BASE64URL_NOPAD.decode(rest.as_bytes()).ok());
-    secret.filter(|secret| secret.len() == 32).map(|secret| sha256(&secret)).ok_or(MISTYPED)
+    secret.filter(|secret| secret.len() == 32).map(|secret| sha256(&secret)).ok_or(TokenError::Mistyped)
 }
 
 impl Token {
@@ -80,13 +89,13 @@ impl Token {
 }
 
 impl FromStr for Token {
-    type Err = String;
+    type Err = TokenError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, TokenError> {
         if text.trim().starts_with(API_PREFIX) {
-            return Err("this is an API token; run `leasehold token create` without --api".to_owned());
+            return Err(TokenError::UnexpectedApiToken);
         }
-        Self::parse(text.trim()).ok_or_else(|| MISTYPED.to_owned())
+        Self::parse(text.trim()).ok_or(TokenError::Mistyped)
     }
 }
 
@@ -118,11 +127,11 @@ mod tests {
             let text = token.to_string();
             assert_eq!(format!("{text}\r\n").parse(), Ok(token));
             assert!((0..text.len()).all(|end| text[..end].parse::<Token>().is_err()));
-            assert!(api_token_hash(&text).unwrap_err().contains("join token"));
+            assert_eq!(api_token_hash(&text), Err(TokenError::UnexpectedJoinToken));
         }
         let text = api_token(&[3; 32]);
         assert_eq!(api_token_hash(&format!("{text}\r\n")), Ok(sha256(&[3; 32])));
         assert!((0..text.len()).all(|end| api_token_hash(&text[..end]).is_err()));
-        assert!(text.parse::<Token>().unwrap_err().contains("API token"));
+        assert_eq!(text.parse::<Token>(), Err(TokenError::UnexpectedApiToken));
     }
 }

@@ -102,16 +102,33 @@ pub fn correct_hostname(name: &str) -> Option<String> {
     encode_name(&corrected).is_ok().then_some(corrected)
 }
 
-/// Rejects a domain name that is not a host name, because BIND refuses address records for it. Strings that are not
-/// even domain names pass, since they are rejected elsewhere.
-pub fn check_hostname(name: &str) -> Result<(), String> {
-    let advice = match correct_hostname(name) {
-        _ if encode_name(name).is_err() => return Ok(()),
-        Some(corrected) if corrected == name => return Ok(()),
+/// A domain name that is not a host name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "DNS servers refuse `{name}`: labels cannot contain `_`, or start or end with `-`{}",
+    advice(.corrected.as_deref())
+)]
+pub struct HostnameError {
+    pub name: String,
+    /// A similar name that is valid, if there is one.
+    pub corrected: Option<String>,
+}
+
+fn advice(corrected: Option<&str>) -> String {
+    match corrected {
         Some(corrected) => format!("; use `{corrected}`"),
         None => String::new(),
-    };
-    Err(format!("DNS servers refuse `{name}`: labels cannot contain `_`, or start or end with `-`{advice}"))
+    }
+}
+
+/// Rejects a domain name that is not a host name, because BIND refuses address records for it. Strings that are not
+/// even domain names pass, since they are rejected elsewhere.
+pub fn check_hostname(name: &str) -> Result<(), HostnameError> {
+    let corrected = correct_hostname(name);
+    if encode_name(name).is_err() || corrected.as_deref() == Some(name) {
+        return Ok(());
+    }
+    Err(HostnameError { name: name.to_owned(), corrected })
 }
 
 /// The name under `ip6.arpa` of the first `nibbles` of an address.

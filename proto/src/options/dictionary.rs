@@ -7,6 +7,7 @@ use super::encode::{EMPTY, encode, encode_untyped, map_items};
 use super::error::{OptionError, Step, ValueError};
 use super::grammar::{Count, SubOption, Type};
 use super::rules::{self, rule_for, strict_rule_for};
+use super::unset::PathError;
 use super::value::{Value, format_bytes};
 use crate::types::nearest;
 use crate::v1;
@@ -148,7 +149,7 @@ impl Dictionary {
                 return Err(("code", format!("{code} cannot be configured: {}", reserved.description)));
             }
         }
-        let ty = Type::parse(&raw.r#type).map_err(|error| ("type", error))?;
+        let ty = Type::parse(&raw.r#type).map_err(|error| ("type", error.to_string()))?;
         Ok(Custom { name: name.clone(), code, enterprise: raw.enterprise, ty })
     }
 
@@ -171,7 +172,7 @@ impl Dictionary {
         {
             return Ok(Cow::Borrowed(ty));
         }
-        Type::parse(entry.ty).map(Cow::Owned)
+        Type::parse(entry.ty).map(Cow::Owned).map_err(|error| error.to_string())
     }
 
     /// The type of one instance of an option or vendor sub-option, after any enterprise number. `None` if it is unknown.
@@ -196,16 +197,16 @@ impl Dictionary {
             Some(Definition::Custom(custom)) => {
                 Ok(vec![Instance { code: custom.code, data: encode(&custom.ty, value)? }])
             }
-            None => Err(self.unknown_option(name).into()),
+            None => Err(ValueError::new(self.unknown_option(name))),
         }
     }
 
-    pub(super) fn unknown_option(&self, name: &str) -> String {
+    pub(super) fn unknown_option(&self, name: &str) -> PathError {
         let known = self.names(None).map(|(_, name)| name).chain(KEYWORDS);
         let suggestion = translate_foreign_name(name).or_else(|| nearest(name, known));
         match suggestion {
-            Some(suggestion) => format!("unknown option: did you mean `{suggestion}`?"),
-            None => "unknown option; define it with [[option]], or set it by code under `raw`".to_owned(),
+            Some(suggestion) => PathError::MisspeltOption { suggestion: suggestion.to_owned() },
+            None => PathError::UnknownOption,
         }
     }
 
@@ -410,7 +411,9 @@ fn reserved_name_message(name: &str) -> String {
 /// Applies the rules for a standard option that earlier releases did not enforce.
 fn check_strict(entry: &Entry, data: &[u8]) -> Result<(), String> {
     let Some(rule) = strict_rule_for(entry.code) else { return Ok(()) };
-    rule(&decode(&Type::parse(entry.ty)?, data)?).map_err(|error| error.to_string())
+    let ty = Type::parse(entry.ty).map_err(|error| error.to_string())?;
+    let value = decode(&ty, data).map_err(|error| error.to_string())?;
+    rule(&value).map_err(|error| error.to_string())
 }
 
 /// The type of Vendor Opts for each enterprise. Computed once, since there may be many definitions and many values.
@@ -434,14 +437,14 @@ fn vendor_types(custom: &[Custom]) -> BTreeMap<u32, Type> {
 fn encode_one(entry: &Entry, ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
     let data = encode(ty, value)?;
     if let Some(rule) = rule_for(entry.code) {
-        rule(&decode(ty, &data)?)?;
+        rule(&decode(ty, &data).map_err(ValueError::new)?)?;
     }
     Ok(data)
 }
 
 /// Decodes the data and checks that it re-encodes identically.
 fn check_type(ty: &Type, data: &[u8]) -> Result<Value, String> {
-    let value = decode(ty, data)?;
+    let value = decode(ty, data).map_err(|error| error.to_string())?;
     if encode(ty, &value).map_err(|error| error.to_string())? == data {
         Ok(value)
     } else {

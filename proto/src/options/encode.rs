@@ -10,6 +10,26 @@ use crate::types::Prefix;
 /// Error for an empty array, table or string, which would otherwise be silently dropped.
 pub(super) const EMPTY: &str = "is empty; set a value or omit it";
 
+/// Text that is not a domain name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DomainNameError {
+    #[error("`{0}` is not a domain name: labels must be 1 to 63 letters, digits, `-` or `_`")]
+    InvalidLabel(String),
+    #[error("`{0}` is longer than 255 bytes")]
+    TooLong(String),
+}
+
+/// A sub-option that occurs too often, or not at all.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CountError {
+    #[error("must have exactly one of `{}`", .names.join("`, `"))]
+    NotExactlyOne { names: Vec<String> },
+    #[error("`{name}` is missing")]
+    Missing { name: String },
+    #[error("`{name}` appears {count} times, but is allowed only once")]
+    Repeated { name: String, count: usize },
+}
+
 /// Encodes `value` as `ty`.
 pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
     let mut out = Vec::new();
@@ -38,9 +58,12 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
         Type::Ipv4 => out.extend(parsed::<Ipv4Addr>(value, "an IPv4 address")?.octets()),
         Type::Prefix => write_prefix(text(value, "an IPv6 prefix (such as 2001:db8::/32)")?, out)?,
         Type::Prefix4 => write_prefix4(text(value, "an IPv4 prefix (such as 192.0.2.0/24)")?, out)?,
-        Type::Name => out.extend(encode_name(text(value, "a domain name")?)?),
+        Type::Name => out.extend(encode_name(text(value, "a domain name")?).map_err(ValueError::new)?),
         Type::String => out.extend(checked_text(text(value, "a string")?)?.bytes()),
-        Type::Opaque => out.extend(parse_bytes(text(value, "bytes (\"0x0102\" or plain text)")?)?),
+        Type::Opaque => {
+            let bytes = parse_bytes(text(value, "bytes (\"0x0102\" or plain text)")?);
+            out.extend(bytes.map_err(ValueError::new)?);
+        }
         Type::List { item, non_empty } => {
             let Value::List(values) = value else { return Err(type_error("an array", value).into()) };
             if *non_empty && values.is_empty() {
@@ -93,7 +116,7 @@ fn checked_text(text: &str) -> Result<&str, String> {
 
 fn write_prefix(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
     // In some options `::/0` means that there is no prefix. `Prefix` allows it too.
-    let prefix: Prefix = text.parse()?;
+    let prefix = text.parse::<Prefix>().map_err(|error| error.to_string())?;
     out.push(prefix.len_bits());
     let len = usize::from(prefix.len_bits()).div_ceil(8);
     out.extend(&prefix.bits().to_be_bytes()[..len]);
@@ -119,7 +142,7 @@ pub(super) fn has_host_bits4(address: Ipv4Addr, len: u8) -> bool {
 }
 
 /// Validates a domain name and encodes it in uncompressed DNS wire format (RFC 9915 §10).
-pub fn encode_name(name: &str) -> Result<Vec<u8>, String> {
+pub fn encode_name(name: &str) -> Result<Vec<u8>, DomainNameError> {
     let mut out = Vec::new();
     for label in name.strip_suffix('.').unwrap_or(name).split('.') {
         let fits = label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
@@ -128,15 +151,11 @@ pub fn encode_name(name: &str) -> Result<Vec<u8>, String> {
                 out.push(len);
                 out.extend(label.bytes());
             }
-            _ => {
-                return Err(format!(
-                    "`{name}` is not a domain name: labels must be 1 to 63 letters, digits, `-` or `_`"
-                ));
-            }
+            _ => return Err(DomainNameError::InvalidLabel(name.to_owned())),
         }
     }
     out.push(0);
-    if out.len() > 255 { Err(format!("`{name}` is longer than 255 bytes")) } else { Ok(out) }
+    if out.len() > 255 { Err(DomainNameError::TooLong(name.to_owned())) } else { Ok(out) }
 }
 
 /// Field values in declaration order, with `None` for omitted fields. Expects a table for named fields and an array
@@ -219,7 +238,8 @@ fn write_sub_options(
         instances.extend(data.into_iter().map(|data| (code, data)));
     }
     instances.sort_by_key(|(code, _)| *code);
-    check_counts(known, exactly_one, &instances.iter().map(|(code, _)| *code).collect::<Vec<_>>())?;
+    let codes: Vec<u16> = instances.iter().map(|(code, _)| *code).collect();
+    check_counts(known, exactly_one, &codes).map_err(ValueError::new)?;
     for (code, data) in instances {
         let len = u16::try_from(data.len()).map_err(|_| format!("sub-option {code} is too long"))?;
         out.extend(code.to_be_bytes());
@@ -250,20 +270,19 @@ fn unknown_code(known: &[SubOption], exactly_one: bool, key: &str) -> Result<u16
 }
 
 /// Checks how often each known sub-option occurs. `codes` must be sorted.
-pub(super) fn check_counts(known: &[SubOption], exactly_one: bool, codes: &[u16]) -> Result<(), String> {
+pub(super) fn check_counts(known: &[SubOption], exactly_one: bool, codes: &[u16]) -> Result<(), CountError> {
     if exactly_one && codes.len() != 1 {
-        let list = known.iter().map(|sub| format!("`{}`", sub.name)).collect::<Vec<_>>().join(", ");
-        return Err(format!("must have exactly one of {list}"));
+        return Err(CountError::NotExactlyOne { names: known.iter().map(|sub| sub.name.clone()).collect() });
     }
     let required = known.iter().filter(|sub| sub.count.is_required());
     for sub in required {
         if codes.binary_search(&sub.code).is_err() {
-            return Err(format!("`{}` is missing", sub.name));
+            return Err(CountError::Missing { name: sub.name.clone() });
         }
     }
     for same in codes.chunk_by(|a, b| a == b).filter(|same| same.len() > 1) {
         if let Some(sub) = SubOption::by_code(known, same[0]).filter(|sub| !sub.count.is_list()) {
-            return Err(format!("`{}` appears {} times, but is allowed only once", sub.name, same.len()));
+            return Err(CountError::Repeated { name: sub.name.clone(), count: same.len() });
         }
     }
     Ok(())
@@ -298,11 +317,11 @@ pub(super) fn encode_untyped(value: &Value) -> Result<Vec<Vec<u8>>, ValueError> 
 fn encode_untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
     let Value::Table(entries) = value else {
         let expected = "a table with `type` and `value`, or bytes (\"0x0102\" or plain text)";
-        return Ok(parse_bytes(text(value, expected)?)?);
+        return parse_bytes(text(value, expected)?).map_err(ValueError::new);
     };
     match &entries[..] {
         [(a, ty), (b, value)] | [(b, value), (a, ty)] if a == "type" && b == "value" => {
-            let parsed = text(ty, "a type").and_then(Type::parse);
+            let parsed = text(ty, "a type").and_then(|ty| Type::parse(ty).map_err(|error| error.to_string()));
             let ty = parsed.map_err(|error| ValueError::from(error).inside(Step::Key(a.clone())))?;
             encode(&ty, value).map_err(|error| error.inside(Step::Key(b.clone())))
         }

@@ -32,6 +32,11 @@ pub struct ValueError {
 }
 
 impl ValueError {
+    /// An error about the whole value.
+    pub(super) fn new(error: impl fmt::Display) -> Self {
+        Self { steps: Vec::new(), message: error.to_string() }
+    }
+
     /// Prepends `step` to the path.
     #[must_use]
     pub fn inside(mut self, step: Step) -> Self {

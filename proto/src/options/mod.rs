@@ -23,12 +23,13 @@ mod value;
 mod tests;
 
 pub use catalogue::{enterprise_of, is_requestable};
-pub use decode::decode;
+pub use decode::{DecodeError, decode};
 pub use dictionary::{
     DATA_LEN_MAX, DecodedOptions, DefinitionError, Dictionary, Instance, new_definition_error,
 };
-pub use encode::{encode, encode_name};
+pub use encode::{CountError, DomainNameError, encode, encode_name};
 pub use error::{OptionError, Step, ValueError};
 pub(crate) use scope::sub_options;
 pub use scope::{OptionValue, Options, inherit_data, stored_options};
-pub use value::{Value, format_bytes, parse_bytes};
+pub use unset::PathError;
+pub use value::{HexError, Value, format_bytes, parse_bytes};

@@ -5,36 +5,52 @@ use super::dictionary::Dictionary;
 use super::value::Value;
 use crate::v1::OptionPath;
 
+/// A path that does not refer to a configurable option.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PathError {
+    #[error("expected OPTION, vendor_class.ENTERPRISE or vendor_options.ENTERPRISE[.SUB_OPTION]")]
+    Malformed,
+    #[error("code {0} exceeds the maximum of 65535")]
+    CodeTooLarge(u32),
+    #[error("option {code} cannot be configured: {description}")]
+    Reserved { code: u16, description: &'static str },
+    #[error("unknown option; define it with [[option]], or set it by code under `raw`")]
+    UnknownOption,
+    #[error("unknown option: did you mean `{suggestion}`?")]
+    MisspeltOption { suggestion: String },
+    #[error("unknown sub-option; use its code, or define it with [[option]]")]
+    UnknownSubOption,
+}
+
 impl OptionPath {
     /// Checks that the path refers to something that can be configured.
-    pub fn check(&self) -> Result<(), String> {
-        let narrow =
-            |code| u16::try_from(code).map_err(|_| format!("code {code} exceeds the maximum of 65535"));
+    pub fn check(&self) -> Result<(), PathError> {
+        let narrow = |code: u32| u16::try_from(code).map_err(|_| PathError::CodeTooLarge(code));
         let code = narrow(self.code)?;
         if let Some(reserved) = catalogue::reserved(code) {
-            return Err(format!("option {code} cannot be configured: {}", reserved.description));
+            return Err(PathError::Reserved { code, description: reserved.description });
         }
         match (code, self.enterprise, self.sub_option.map(narrow).transpose()?) {
             (_, None, None) | (VENDOR_CLASS, Some(_), None) | (VENDOR_OPTS, Some(_), _) => Ok(()),
-            _ => Err(EXPECTED.to_owned()),
+            _ => Err(PathError::Malformed),
         }
     }
 }
 
-const EXPECTED: &str = "expected OPTION, vendor_class.ENTERPRISE or vendor_options.ENTERPRISE[.SUB_OPTION]";
-
 impl Dictionary {
     /// Parses `OPTION[.ENTERPRISE[.SUB_OPTION]]`. Options and sub-options are names or codes.
-    pub fn parse_path(&self, text: &str) -> Result<OptionPath, String> {
+    pub fn parse_path(&self, text: &str) -> Result<OptionPath, PathError> {
         let code_of = |enterprise, name: &str| {
             name.parse().ok().or_else(|| self.code_of(enterprise, name).map(u32::from))
         };
         let mut parts = text.splitn(3, '.');
         let name = parts.next().unwrap_or_default();
         let code = code_of(None, name).ok_or_else(|| self.unknown_option(name))?;
-        let enterprise = parts.next().map(str::parse).transpose().map_err(|_| EXPECTED)?;
-        let unknown = "unknown sub-option; use its code, or define it with [[option]]";
-        let sub_option = parts.next().map(|name| code_of(enterprise, name).ok_or(unknown)).transpose()?;
+        let enterprise = parts.next().map(str::parse).transpose().map_err(|_| PathError::Malformed)?;
+        let sub_option = parts
+            .next()
+            .map(|name| code_of(enterprise, name).ok_or(PathError::UnknownSubOption))
+            .transpose()?;
         let path = OptionPath { code, enterprise, sub_option };
         path.check().map(|()| path)
     }

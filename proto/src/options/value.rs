@@ -36,17 +36,22 @@ impl Value {
     }
 }
 
+/// Text that starts with `0x`, but does not continue with pairs of hex digits.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{text}` is not hexadecimal: expected 0x followed by pairs of digits, or plain text")]
+pub struct HexError {
+    pub text: String,
+}
+
 /// Parses `0x` followed by pairs of hex digits. Any other string is taken literally.
-pub fn parse_bytes(text: &str) -> Result<Vec<u8>, String> {
+pub fn parse_bytes(text: &str) -> Result<Vec<u8>, HexError> {
     let Some(digits) = text.strip_prefix("0x") else { return Ok(text.as_bytes().to_vec()) };
     let pair = |pair: &[u8]| {
         let [high, low] = pair else { return None };
         u8::try_from(char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?).ok()
     };
     let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(pair).collect();
-    bytes.ok_or_else(|| {
-        format!("`{text}` is not hexadecimal: expected 0x followed by pairs of digits, or plain text")
-    })
+    bytes.ok_or_else(|| HexError { text: text.to_owned() })
 }
 
 /// The inverse of [`parse_bytes`]. Printable ASCII is left as text.

@@ -25,6 +25,15 @@ pub struct DuidError {
     pub len: usize,
 }
 
+/// Text that is not a DUID.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ParseDuidError {
+    #[error("`{0}` is not a DUID: expected hexadecimal bytes, such as 00:03:00:01:02:00:5e:10:00:01")]
+    NotHex(String),
+    #[error(transparent)]
+    Length(DuidError),
+}
+
 impl Duid {
     /// The type plus one byte (RFC 9915 §11.1).
     pub const LEN_MIN: usize = 3;
@@ -159,16 +168,12 @@ impl fmt::Debug for Duid {
 }
 
 impl std::str::FromStr for Duid {
-    type Err = String;
+    type Err = ParseDuidError;
 
     /// Accepts the same formats as [`parse_hex`].
-    fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = parse_hex(text).ok_or_else(|| {
-            format!(
-                "`{text}` is not a DUID: expected hexadecimal bytes, such as 00:03:00:01:02:00:5e:10:00:01"
-            )
-        })?;
-        Self::new(&bytes).map_err(|e| e.to_string())
+    fn from_str(text: &str) -> Result<Self, ParseDuidError> {
+        let bytes = parse_hex(text).ok_or_else(|| ParseDuidError::NotHex(text.to_owned()))?;
+        Self::new(&bytes).map_err(ParseDuidError::Length)
     }
 }
 

@@ -22,6 +22,17 @@ pub enum PrefixError {
     HostBits(Ipv6Addr, u8),
 }
 
+/// Text that is not an address or prefix.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ParsePrefixError {
+    #[error("`{0}` is not a prefix length")]
+    Length(String),
+    #[error("`{0}` is not an IPv6 address")]
+    Address(String),
+    #[error(transparent)]
+    Invalid(PrefixError),
+}
+
 impl Prefix {
     /// Creates a prefix. Fails if the length exceeds 128 or host bits are set.
     pub fn new(bits: u128, len_bits: u32) -> Result<Self, PrefixError> {
@@ -115,23 +126,23 @@ impl fmt::Debug for Prefix {
 }
 
 impl std::str::FromStr for Prefix {
-    type Err = String;
+    type Err = ParsePrefixError;
 
     /// Parses `2001:db8::/32` or a bare address.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ParsePrefixError> {
         let (address, len_bits) = match text.split_once('/') {
             Some((address, len)) => {
                 // Check for digits, because `parse` would accept a sign.
                 let is_digits = len.bytes().all(|digit| digit.is_ascii_digit());
                 match len.parse::<u32>() {
                     Ok(len_bits) if is_digits => (address, len_bits),
-                    _ => return Err(format!("`{len}` is not a prefix length")),
+                    _ => return Err(ParsePrefixError::Length(len.to_owned())),
                 }
             }
             None => (text, 128),
         };
-        let address: Ipv6Addr = address.parse().map_err(|_| format!("`{address}` is not an IPv6 address"))?;
-        Self::new(address.to_bits(), len_bits).map_err(|e| e.to_string())
+        let address: Ipv6Addr = address.parse().map_err(|_| ParsePrefixError::Address(address.to_owned()))?;
+        Self::new(address.to_bits(), len_bits).map_err(ParsePrefixError::Invalid)
     }
 }
 

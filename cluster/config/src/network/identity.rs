@@ -12,7 +12,7 @@ const ETHERNET: u16 = 1;
 
 /// Reads a DUID in any of the usual notations.
 pub(super) fn parse_duid(text: &str) -> Result<Vec<u8>, String> {
-    text.parse::<Duid>().map(|duid| duid.as_bytes().to_vec())
+    text.parse::<Duid>().map(|duid| duid.as_bytes().to_vec()).map_err(|error| error.to_string())
 }
 
 pub(super) fn colon_hex(bytes: &[u8]) -> String {

@@ -70,9 +70,9 @@ impl NetworkReader {
         let mut unset = Vec::new();
         // Earlier releases allowed a custom option of this name.
         if dictionary.code_of(None, "unset").is_none() {
-            unset.extend(
-                table.list("unset", |text| dictionary.parse_path(text)).iter().map(|path| path.value),
-            );
+            let paths =
+                table.list("unset", |text| dictionary.parse_path(text).map_err(|error| error.to_string()));
+            unset.extend(paths.iter().map(|path| path.value));
         }
         let mut computed: Vec<v1::ComputedOption> = Vec::new();
         let mut encode = |is_raw: bool, key: &str, value: Value| {

@@ -3,7 +3,7 @@
 use std::net::Ipv6Addr;
 
 use leasehold_proto::options::parse_bytes;
-use leasehold_proto::types::Prefix;
+use leasehold_proto::types::{ParsePrefixError, Prefix, PrefixError};
 
 /// The bounds of a pool as written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,18 +57,18 @@ pub(super) fn parse_ipv6(text: &str) -> Result<u128, String> {
 
 /// Reads `ADDRESS/LENGTH`.
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
-    let (address, _) = text
-        .split_once('/')
-        .ok_or_else(|| format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"))?;
-    text.parse::<Prefix>().map_err(|error| {
-        let host_bits = address.parse::<Ipv6Addr>().is_ok() && error.contains("host bits set");
-        if host_bits { format!("{error}; set those bits to zero") } else { error }
+    if !text.contains('/') {
+        return Err(format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"));
+    }
+    text.parse::<Prefix>().map_err(|error| match error {
+        ParsePrefixError::Invalid(PrefixError::HostBits(..)) => format!("{error}; set those bits to zero"),
+        _ => error.to_string(),
     })
 }
 
 /// Parses a non-empty byte string, written as `0x` hex or as text.
 pub(super) fn parse_hex_or_text(text: &str) -> Result<Vec<u8>, String> {
-    match parse_bytes(text)? {
+    match parse_bytes(text).map_err(|error| error.to_string())? {
         bytes if bytes.is_empty() => Err("must not be empty; specify a value or omit the key".to_owned()),
         bytes => Ok(bytes),
     }

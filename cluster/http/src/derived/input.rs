@@ -64,7 +64,8 @@ fn convert(field: &Field, value: &Value) -> Result<Proto, String> {
             )
         }
         (Form::Prefix, Kind::Message(kind)) => {
-            let (prefix, mut message) = (text()?.parse::<Prefix>()?, DynamicMessage::new(kind));
+            let prefix = text()?.parse::<Prefix>().map_err(|error| error.to_string())?;
+            let mut message = DynamicMessage::new(kind);
             message.set_field_by_name("address", Proto::Bytes(prefix.ip().octets().to_vec().into()));
             message.set_field_by_name("length_bits", Proto::U32(prefix.len_bits().into()));
             Proto::Message(message)

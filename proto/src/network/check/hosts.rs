@@ -187,7 +187,7 @@ fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
     if !raw.hostname.is_empty()
         && let Err(reason) = encode_name(&raw.hostname)
     {
-        c.fail(item, "hostname", reason);
+        c.fail(item, "hostname", reason.to_string());
     }
     if raw.valid_lifetime_secs != 0 && raw.preferred_lifetime_secs > raw.valid_lifetime_secs {
         c.fail(item, "preferred_lifetime", "must not exceed `valid_lifetime`");

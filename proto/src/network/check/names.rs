@@ -33,7 +33,7 @@ pub(super) fn check_names(
         if !text.is_empty()
             && let Err(reason) = encode_name(text)
         {
-            c.fail(item, field, reason);
+            c.fail(item, field, reason.to_string());
         }
     }
     if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
@@ -71,7 +71,7 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
     for (item, names) in [(Item::Global, &wire.names)].into_iter().chain(links) {
         let Some(v1::Names { domain, prefix, .. }) = names else { continue };
         if let Err(reason) = check_hostname(domain) {
-            c.fail(item, "names.domain", reason);
+            c.fail(item, "names.domain", reason.to_string());
         } else if domain.len() > DOMAIN_LEN_MAX {
             c.fail(item, "names.domain", format!("must be at most {DOMAIN_LEN_MAX} characters long"));
         }
@@ -85,7 +85,7 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
     }
     for (i, host) in wire.hosts.iter().enumerate() {
         if let Err(reason) = check_hostname(&host.hostname) {
-            c.fail(Item::Host(i), "hostname", reason);
+            c.fail(Item::Host(i), "hostname", reason.to_string());
         }
     }
 }
@@ -124,11 +124,22 @@ fn hostname_checker(network: &Network) -> impl Fn(&Host) -> Option<String> {
         // A partial name gets the link's domain, which has its own warning.
         let needs_zone =
             name.contains('.') && network.link_named(host.key.link()).map_or(any_updates, updates);
-        check_hostname(name).err().or_else(|| outside_zones(network, needs_zone.then_some(name)?))
+        match check_hostname(name) {
+            Err(error) => Some(error.to_string()),
+            Ok(()) if needs_zone => outside_zones(network, name),
+            Ok(()) => None,
+        }
     }
 }
 
 impl Network {
+    /// Explains why a host's name cannot get an address record.
+    #[must_use]
+    pub fn hostname_problem(&self, host: &Host) -> Option<String> {
+        let check = hostname_checker(self);
+        check(host)
+    }
+
     /// Warns about the first few store-managed hosts whose hostnames cannot get address records.
     pub fn hostname_warnings<'h>(&self, hosts: impl Iterator<Item = &'h Arc<Host>>) -> Vec<String> {
         let check = hostname_checker(self);
@@ -161,7 +172,7 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
     for (i, v1::Zone { name, servers, key }) in zones.iter().enumerate() {
         let item = Item::Zone(i);
         if let Err(reason) = encode_name(name) {
-            c.fail(item, "name", reason);
+            c.fail(item, "name", reason.to_string());
         } else if name.ends_with('.') || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             c.fail(item, "name", "must be lowercase, without a trailing dot");
         } else if !names.insert(name) {

@@ -45,7 +45,7 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
     for path in raw.iter().flat_map(|raw| &raw.unset) {
         match path.check() {
             Ok(()) => valid.unset.push(*path),
-            Err(message) => c.fail(item, "options", format!("unset: {message}")),
+            Err(error) => c.fail(item, "options", format!("unset: {error}")),
         }
     }
     for option in raw.iter().flat_map(|raw| &raw.computed) {
@@ -60,7 +60,7 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
 
 fn check_computed(c: &Checker, scope: &Options, option: &v1::ComputedOption) -> Result<(), String> {
     let path = option.path.unwrap_or_default();
-    path.check()?;
+    path.check().map_err(|error| error.to_string())?;
     let classes = Vec::from_iter(c.classes.iter().map(String::as_str));
     let (_, uses) =
         ValueExpression::parse(&option.expression, &classes).map_err(|error| error.to_string())?;

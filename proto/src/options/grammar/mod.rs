@@ -13,7 +13,10 @@
 //! sub  = code name ["!" / "*" / "+"] ":" item              ! exactly one, * any, + at least one, else at most one
 //! ```
 
+mod error;
 mod parser;
+
+pub use error::TypeError;
 
 /// The wire format of option data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,15 +151,14 @@ impl Type {
     }
 
     /// Refuses a type whose data could not be decoded.
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), TypeError> {
         match self {
             Self::List { item, .. } => {
                 if item.is_open_ended() {
-                    let remedy = "add a length prefix, as in len16(string)*";
-                    return Err(format!("variable-length list items cannot be separated; {remedy}"));
+                    return Err(TypeError::OpenEndedItem);
                 }
                 if item.may_be_empty() {
-                    return Err("list items must be at least one byte long".to_owned());
+                    return Err(TypeError::EmptyItem);
                 }
                 item.check()
             }
@@ -164,16 +166,18 @@ impl Type {
             Self::Record { fields, required } => check_record(fields, *required),
             Self::SubOptions { known, exactly_one } => {
                 if *exactly_one && known.is_empty() {
-                    return Err("`one{}` needs at least one sub-option".to_owned());
+                    return Err(TypeError::NoAlternatives);
                 }
                 for (i, sub) in known.iter().enumerate() {
                     if let Some(other) =
                         known[..i].iter().find(|other| other.code == sub.code || other.name == sub.name)
                     {
-                        return Err(format!(
-                            "sub-options {} `{}` and {} `{}` conflict; codes and names must be unique",
-                            other.code, other.name, sub.code, sub.name
-                        ));
+                        return Err(TypeError::ConflictingSubOptions {
+                            first_code: other.code,
+                            first_name: other.name.clone(),
+                            code: sub.code,
+                            name: sub.name.clone(),
+                        });
                     }
                     sub.ty.check()?;
                 }
@@ -184,29 +188,24 @@ impl Type {
     }
 }
 
-fn check_record(fields: &[Field], required: usize) -> Result<(), String> {
+fn check_record(fields: &[Field], required: usize) -> Result<(), TypeError> {
     let named = fields.iter().filter(|field| field.name.is_some()).count();
     if named != 0 && named != fields.len() {
-        return Err("a record cannot mix named and unnamed fields".to_owned());
+        return Err(TypeError::MixedFields);
     }
     for (i, field) in fields.iter().enumerate() {
         if field.ty.is_open_ended() && (i + 1 < fields.len()) {
-            return Err(
-                "a variable-length field must come last or be wrapped in len8() or len16()".to_owned()
-            );
+            return Err(TypeError::OpenEndedField);
         }
         if let Some(name) = &field.name
             && fields[..i].iter().any(|f| f.name == field.name)
         {
-            return Err(format!("duplicate field name `{name}`"));
+            return Err(TypeError::DuplicateField(name.clone()));
         }
         field.ty.check()?;
     }
     if required < fields.len() && fields[required..].iter().all(|field| field.ty.may_be_empty()) {
-        return Err(
-            "the optional part in [] must be at least one byte long, so that its presence can be detected"
-                .to_owned(),
-        );
+        return Err(TypeError::EmptyOptionalPart);
     }
     Ok(())
 }

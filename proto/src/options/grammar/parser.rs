@@ -1,6 +1,6 @@
 //! Single-pass parser for option types. Nesting is limited to [`DEPTH_MAX`].
 
-use super::{Count, Field, SubOption, Type};
+use super::{Count, Field, SubOption, Type, TypeError};
 
 /// Maximum bracket nesting, to bound stack use.
 const DEPTH_MAX: usize = 8;
@@ -10,9 +10,9 @@ const TEXT_LEN_MAX: usize = 1000;
 
 impl Type {
     /// Parses and validates a type expression.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, TypeError> {
         if text.len() > TEXT_LEN_MAX {
-            return Err(format!("is longer than {TEXT_LEN_MAX} bytes"));
+            return Err(TypeError::TooLong { max: TEXT_LEN_MAX });
         }
         let ty = parse(text)?;
         ty.check()?;
@@ -20,7 +20,7 @@ impl Type {
     }
 }
 
-fn parse(text: &str) -> Result<Type, String> {
+fn parse(text: &str) -> Result<Type, TypeError> {
     let mut parser = Parser { rest: text, depth: 0 };
     let ty = parser.record(None)?;
     parser.skip_space();
@@ -37,10 +37,11 @@ impl<'t> Parser<'t> {
         self.rest = self.rest.trim_start();
     }
 
-    fn unexpected(&self) -> String {
-        match self.rest.chars().next() {
-            Some(_) => format!("syntax error at `{}`", self.rest),
-            None => "unexpected end of type".to_owned(),
+    fn unexpected(&self) -> TypeError {
+        if self.rest.is_empty() {
+            TypeError::UnexpectedEnd
+        } else {
+            TypeError::Syntax { rest: self.rest.to_owned() }
         }
     }
 
@@ -51,7 +52,7 @@ impl<'t> Parser<'t> {
         found.is_some()
     }
 
-    fn expect(&mut self, token: &str) -> Result<(), String> {
+    fn expect(&mut self, token: &str) -> Result<(), TypeError> {
         if self.eat(token) { Ok(()) } else { Err(self.unexpected()) }
     }
 
@@ -68,7 +69,7 @@ impl<'t> Parser<'t> {
         Some(word)
     }
 
-    fn number(&mut self) -> Result<Option<u32>, String> {
+    fn number(&mut self) -> Result<Option<u32>, TypeError> {
         self.skip_space();
         let end = self.rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(self.rest.len());
         let (digits, rest) = self.rest.split_at(end);
@@ -76,14 +77,14 @@ impl<'t> Parser<'t> {
             return Ok(None);
         }
         self.rest = rest;
-        digits.parse().map(Some).map_err(|_| format!("number `{digits}` is too large"))
+        digits.parse().map(Some).map_err(|_| TypeError::NumberTooLarge(digits.to_owned()))
     }
 
     /// Reads items up to a closing bracket or the end. A single item without a name is not a record.
-    fn record(&mut self, close: Option<&str>) -> Result<Type, String> {
+    fn record(&mut self, close: Option<&str>) -> Result<Type, TypeError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
+            return Err(TypeError::TooDeep { max: DEPTH_MAX });
         }
         let mut fields = Vec::new();
         let mut required = None;
@@ -112,7 +113,7 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn field(&mut self) -> Result<Field, String> {
+    fn field(&mut self) -> Result<Field, TypeError> {
         let before = self.rest;
         if let Some(name) = self.word()
             && self.eat(":")
@@ -123,13 +124,13 @@ impl<'t> Parser<'t> {
         Ok(Field { name: None, ty: self.item()? })
     }
 
-    fn item(&mut self) -> Result<Type, String> {
+    fn item(&mut self) -> Result<Type, TypeError> {
         let ty = self.part()?;
         let non_empty = self.eat("+");
         if non_empty || self.eat("*") { Ok(Type::List { item: Box::new(ty), non_empty }) } else { Ok(ty) }
     }
 
-    fn part(&mut self) -> Result<Type, String> {
+    fn part(&mut self) -> Result<Type, TypeError> {
         if self.eat("(") {
             return self.record(Some(")"));
         }
@@ -163,15 +164,13 @@ impl<'t> Parser<'t> {
             }
             _ => {
                 self.rest = at;
-                let known = "u8, u16, u32, i8, i16, i32, bool, empty, address, ipv4, prefix, prefix4, name, string, \
-                             opaque, len8(), len16(), (), {} and one{}";
-                return Err(format!("unknown type `{word}`; the supported types are {known}"));
+                return Err(TypeError::UnknownType(word.to_owned()));
             }
         })
     }
 
     /// Parses an integer type's optional bounds.
-    fn integer(&mut self, width: usize, signed: bool) -> Result<Type, String> {
+    fn integer(&mut self, width: usize, signed: bool) -> Result<Type, TypeError> {
         let count = 1_i64 << (8 * width);
         let lowest = if signed { -count / 2 } else { 0 };
         let highest = lowest + count - 1;
@@ -182,13 +181,13 @@ impl<'t> Parser<'t> {
             max = self.bound()?.unwrap_or(highest);
             self.expect(")")?;
             if ![lowest, min, max, highest].is_sorted() {
-                return Err(format!("invalid bounds {min}..{max} for a {width}-byte integer"));
+                return Err(TypeError::InvalidBounds { min, max, width });
             }
         }
         Ok(Type::Integer { width, signed, min, max })
     }
 
-    fn bound(&mut self) -> Result<Option<i64>, String> {
+    fn bound(&mut self) -> Result<Option<i64>, TypeError> {
         if self.eat("-") {
             return Ok(Some(-i64::from(self.number()?.ok_or_else(|| self.unexpected())?)));
         }
@@ -196,10 +195,10 @@ impl<'t> Parser<'t> {
     }
 
     /// Reads sub-options, after the opening bracket.
-    fn sub_options(&mut self, exactly_one: bool) -> Result<Type, String> {
+    fn sub_options(&mut self, exactly_one: bool) -> Result<Type, TypeError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
+            return Err(TypeError::TooDeep { max: DEPTH_MAX });
         }
         let mut known = Vec::new();
         if !self.eat("}") {
@@ -216,9 +215,9 @@ impl<'t> Parser<'t> {
         Ok(Type::SubOptions { known, exactly_one })
     }
 
-    fn sub_option(&mut self) -> Result<SubOption, String> {
+    fn sub_option(&mut self) -> Result<SubOption, TypeError> {
         let Some(code) = self.number()? else { return Err(self.unexpected()) };
-        let code = u16::try_from(code).map_err(|_| format!("code {code} exceeds the maximum of 65535"))?;
+        let code = u16::try_from(code).map_err(|_| TypeError::CodeTooLarge(code))?;
         let name = self.word().ok_or_else(|| self.unexpected())?.to_owned();
         let count = if self.eat("!") {
             Count::One

@@ -108,10 +108,10 @@ fn invalid_types_are_refused_with_a_reason() {
         ("{1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: u8}}}}}}}}", "nested more than"),
     ];
     for (ty, expected) in cases {
-        let error = Type::parse(ty).expect_err(ty);
+        let error = Type::parse(ty).expect_err(ty).to_string();
         assert!(error.contains(expected), "{ty}: {error}");
     }
-    assert!(Type::parse(&"u8,".repeat(400)).unwrap_err().contains("longer than"));
+    assert!(Type::parse(&"u8,".repeat(400)).unwrap_err().to_string().contains("longer than"));
 }
 
 proptest! {

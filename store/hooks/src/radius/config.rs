@@ -130,7 +130,9 @@ impl Attribute {
             (AttributeValue::Integer(_), _) => return Err("must be a string".to_owned()),
             (AttributeValue::Text(_), Some(Type::Integer)) => return Err("must be an integer".to_owned()),
             (AttributeValue::Text(text), Some(Type::Text)) => Source::Constant(text.clone().into_bytes()),
-            (AttributeValue::Text(text), None) => Source::Constant(parse_bytes(text)?),
+            (AttributeValue::Text(text), None) => {
+                Source::Constant(parse_bytes(text).map_err(|error| error.to_string())?)
+            }
             (AttributeValue::Text(text), Some(Type::Ipv4)) => Source::Constant(
                 text.parse::<Ipv4Addr>().map_err(|_| "must be an IPv4 address")?.octets().into(),
             ),

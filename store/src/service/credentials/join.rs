@@ -111,7 +111,7 @@ impl CredentialsService {
         let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
             signer
                 .sign(identity, &hosts, key, &origin, unix_secs(), lifetime_secs)
-                .map_err(Status::failed_precondition)
+                .map_err(|error| Status::failed_precondition(error.to_string()))
         };
         let (mut hooks, mut lookups) = (Vec::new(), Vec::new());
         if role == Role::Store {

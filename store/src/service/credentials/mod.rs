@@ -209,7 +209,8 @@ impl CredentialsService {
 
     /// Reads the file on each use, so that replacing or deleting it needs no restart.
     fn signer(&self) -> Result<Signer, Status> {
-        let loaded = Signer::load(&self.signer_file()?, self.tls()?.current().cas());
+        let loaded = Signer::load(&self.signer_file()?, self.tls()?.current().cas())
+            .map_err(|error| error.to_string());
         let missing = "it has no signing key; run `leasehold certs signer` on the machine that has the CA";
         loaded.and_then(|signer| signer.ok_or_else(|| missing.to_owned())).map_err(|why| {
             Status::failed_precondition(format!(

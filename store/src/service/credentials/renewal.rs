@@ -97,7 +97,7 @@ impl CredentialsService {
             now,
             old.lifetime_secs(),
         );
-        signed.map(Some).map_err(Status::failed_precondition)
+        signed.map(Some).map_err(|error| Status::failed_precondition(error.to_string()))
     }
 
     /// Refuses removed nodes. A store without data cannot tell, and accepts them so that it can be recovered.

@@ -10,7 +10,6 @@ use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::sync::Arc;
 
 use super::row::duid_warning;
 use super::waits::{self, WaitView};
@@ -174,9 +173,9 @@ pub async fn host_warnings(access: &StoreAccess, host: &v1::Host) -> Vec<String>
         && let Ok(wire) =
             access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await
         && let (Ok(network), Ok(host)) = (Network::from_wire(&wire), Host::try_from(host))
+        && let Some(problem) = network.hostname_problem(&host)
     {
-        let found = network.hostname_warnings([Arc::new(host)].iter());
-        warnings.extend(found.iter().map(|text| text.trim_start_matches("warning: ").to_owned()));
+        warnings.push(format!("host {}: {problem}", host.name));
     }
     warnings
 }

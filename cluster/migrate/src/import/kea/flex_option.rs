@@ -54,7 +54,9 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         _ => return node.refuse("`space` must be `dhcp6` for an option, and a vendor's for a sub-option"),
     };
     let path = OptionPath { code: key.0.into(), enterprise: key.1, sub_option: key.2.map(u32::from) };
-    path.check().map_or_else(|reason| node.refuse(reason), Some)?;
+    if let Err(error) = path.check() {
+        return node.refuse(error.to_string());
+    }
     let found = ["add", "supersede", "remove"].into_iter().find_map(|verb| Some((verb, node.text(verb)?)));
     let (verb, text) = found.or_else(|| node.refuse("missing `add`, `supersede` or `remove`"))?;
     let classes = Vec::from_iter(members(text).map(|(_, name)| name));
