@@ -323,7 +323,9 @@ fn overload_queue(c: &mut Criterion) {
                 queue.offer(NOW, &Arrival { bytes: black_box(bytes), sender, interface_index: 1 }, 7);
             }
         };
-        (0..WAITING).for_each(|_| offer(&mut queue));
+        for _ in 0..WAITING {
+            offer(&mut queue);
+        }
         b.iter(|| {
             offer(&mut queue);
             black_box(queue.take(NOW)).map(|(bytes, _)| bytes.len())

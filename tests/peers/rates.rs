@@ -25,8 +25,11 @@ pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     chosen.sort_by_key(|contestant| *contestant != Contestant::Kea);
     for round in 1..=options.rounds {
         for contestant in &chosen {
-            let others = options.other.iter().filter(|_| contestant.is_leasehold()).map(PathBuf::as_path);
-            for program in [None].into_iter().chain(others.map(Some)) {
+            let mut programs = vec![None];
+            if contestant.is_leasehold() {
+                programs.extend(options.other.iter().map(PathBuf::as_path).map(Some));
+            }
+            for program in programs {
                 eprintln!("round {round} of {}: {}", options.rounds, contestant.name_with(program));
                 in_lab(|lab| run_round(lab, *contestant, program, options.seconds, metrics))?;
             }
@@ -64,7 +67,9 @@ fn run_round(
     let arguments = format!("{full_load} --clients {} --seed 2", CLIENTS_PER_SECOND * seconds);
     let exchanges = generator.measure(&server, "new_lease", &arguments)?;
     exchanges.record(metrics, name, "exchanges");
-    if let Some(cluster) = server.cluster.as_mut().filter(|_| contestant == Contestant::LeaseholdPair) {
+    if contestant == Contestant::LeaseholdPair
+        && let Some(cluster) = server.cluster.as_mut()
+    {
         let mut cpu = |side| anyhow::Ok(cpu_time(cluster.process(Node::Frontend(side))?.pid())?.used);
         metrics.record(name, "standby.cpu_ratio", cpu(Side::B)?.div_duration_f64(cpu(Side::A)?));
     }

@@ -155,7 +155,11 @@ pub(crate) fn raw(which: u8) -> v1::Network {
         3 => {
             n.links.retain(|link| link.name != "wan");
         }
-        4 => n.pools.iter_mut().for_each(|pool| pool.commit_wait_ms = 200),
+        4 => {
+            for pool in &mut n.pools {
+                pool.commit_wait_ms = 200;
+            }
+        }
         5 => n.relationships[0].buckets = v1::BucketMode::LoadBalancing.into(),
         6 => n.relationships[0].answering = v1::Answering::Any.into(),
         7 => n.pools[0].last = address_bytes("2001:db8:1::2fff"),

@@ -186,7 +186,10 @@ fn find_file(dir: &Path, name: &str, depth: usize) -> Result<Option<PathBuf>> {
         return Ok(Some(dir.join(name)));
     }
     let entries = fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?;
-    for entry in entries.filter(|_| depth > 0) {
+    if depth == 0 {
+        return Ok(None);
+    }
+    for entry in entries {
         if let Some(path) = find_file(&entry?.path(), name, depth - 1)? {
             return Ok(Some(path));
         }

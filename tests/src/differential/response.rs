@@ -176,7 +176,9 @@ impl Response {
                         add("leases", lease.prefix.to_string());
                         add("lifetimes", format!("{}/{}", lease.preferred, lease.valid));
                         add("timers", format!("{}/{}", ia.t1, ia.t2));
-                        lease.others.iter().for_each(|inner| add("exclusion", format_option(inner)));
+                        for inner in lease.others.iter() {
+                            add("exclusion", format_option(inner));
+                        }
                     }
                 }
                 (code::VENDOR_OPTS, [_, _, _, _, rest @ ..]) => {
@@ -194,7 +196,9 @@ impl Response {
                 _ => add(&format!("option {code}"), hexadecimal(data)),
             }
         }
-        aspects.values_mut().for_each(|values| values.sort());
+        for values in aspects.values_mut() {
+            values.sort();
+        }
         Ok(aspects.into_iter().map(|(aspect, values)| (aspect, values.join(" "))).collect())
     }
 

@@ -152,7 +152,9 @@ impl<'lab> Site<'lab> {
     /// # Errors
     /// When a load ended by an error.
     pub fn stop_loads(&mut self) -> Result<Vec<Outcome>> {
-        self.loads.iter().for_each(Run::finish_early);
+        for run in self.loads.iter() {
+            run.finish_early();
+        }
         self.loads.drain(..).map(|load| load.join().context("a load failed")).collect()
     }
 

@@ -206,7 +206,9 @@ impl Lab {
             let bytes = fs::read(&path).unwrap_or_default();
             let log = String::from_utf8_lossy(&bytes);
             let all: Vec<&str> = log.lines().collect();
-            if let Some(name) = path.file_name().filter(|_| !all.is_empty()) {
+            if let Some(name) = path.file_name()
+                && !all.is_empty()
+            {
                 let tail = &all[all.len().saturating_sub(lines)..];
                 text += &format!("--- {}\n{}\n", name.to_string_lossy(), tail.join("\n"));
             }

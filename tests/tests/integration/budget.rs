@@ -145,7 +145,9 @@ fn fo_605_small_pool_serves_new_clients_from_the_reserve_without_quorum() {
                 (size * 3 / 10..size / 2).contains(&addresses_left(std::slice::from_ref(budget)))
             })
         });
-        STORES[..2].iter().for_each(|name| cluster.kill(name).unwrap());
+        for name in &STORES[..2] {
+            cluster.kill(name).unwrap();
+        }
         let plan = Plan { seed: size, ..new_client_plan(&cluster, clients, Duration::from_secs(2)) };
         let outcome = Run::start(Plan { clients, ..plan }).unwrap().join().unwrap();
         let (assigned, left) = (outcome.held.len(), addresses_left(&reserve));

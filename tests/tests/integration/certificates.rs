@@ -36,7 +36,9 @@ fn fo_303_expiry_warning_renewal_and_ca_rotation_need_no_restart() {
             not_before_unix_secs: now - 300 * 86_400,
             not_after_unix_secs: now + hours * 3600 - 60,
         };
-        files.iter().for_each(|file| drop(ca.renew(file, &[], validity).unwrap()));
+        for file in files.iter() {
+            ca.renew(file, &[], validity).unwrap();
+        }
         let warning = format!("the certificate expires in {remaining}");
         for name in ["fe-a", "store-2", "this profile"] {
             until(&mut cluster, "a finding", |cluster| {

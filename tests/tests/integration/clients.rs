@@ -64,7 +64,9 @@ impl Clients {
 
     pub(crate) fn each(&mut self, group: &Group, action: impl Fn(&mut Client, LocalTime)) {
         let now = self.now();
-        self.all[group.clone()].iter_mut().for_each(|(client, _)| action(client, now));
+        for (client, _) in &mut self.all[group.clone()] {
+            action(client, now);
+        }
     }
 
     /// The DUID of a group's first client, in hexadecimal.
@@ -79,7 +81,10 @@ impl Clients {
     /// The address of each client that is bound.
     pub(crate) fn addresses(&self, group: &Group) -> Vec<Option<Prefix>> {
         let address = |(client, _): &(Client, u16)| {
-            client.leases().next().filter(|_| client.phase() == Phase::Bound).map(|(_, lease)| lease.prefix)
+            if client.phase() != Phase::Bound {
+                return None;
+            }
+            client.leases().next().map(|(_, lease)| lease.prefix)
         };
         self.all[group.clone()].iter().map(address).collect()
     }
@@ -119,7 +124,9 @@ impl Clients {
                 continue;
             }
             if client.phase() == Phase::Releasing {
-                client.leases().for_each(|(_, lease)| self.oracle.record_release(number, lease.prefix));
+                for (_, lease) in client.leases() {
+                    self.oracle.record_release(number, lease.prefix);
+                }
             }
             let link_address = Ipv6Addr::new(0x2001, 0xdb8, *link, 0, 0, 0, 0, 1);
             let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(number + 1));

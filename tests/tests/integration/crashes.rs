@@ -118,7 +118,9 @@ impl Site {
     }
 
     fn kill_frontends(&mut self) {
-        self.frontends.iter().for_each(|name| self.cluster.kill(name).unwrap());
+        for name in self.frontends.iter() {
+            self.cluster.kill(name).unwrap();
+        }
     }
 
     fn cut_power(&self) {

@@ -38,9 +38,9 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
 fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
     // On a starved machine two partners may both assign a lease to one client, which would change the count below.
     let (mut cluster, dir) = lay_out(3, &["fe-a"]);
-    STORES.iter().for_each(|name| {
-        append_config(&cluster, name, &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\""))
-    });
+    for name in STORES {
+        append_config(&cluster, name, &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\""));
+    }
     cluster.start_all().unwrap();
     let network = dir.path().join("network.toml");
     std::fs::write(&network, NETWORK).unwrap();
@@ -100,7 +100,9 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
 #[test]
 fn sec_08_history_query_warns_about_gaps() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
-    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
+    for name in STORES {
+        append_config(&cluster, name, "[history]\nkeep = \"1d\"");
+    }
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
@@ -139,7 +141,9 @@ fn sec_08_history_query_warns_about_gaps() {
 #[test]
 fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
-    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
+    for name in STORES {
+        append_config(&cluster, name, "[history]\nkeep = \"1d\"");
+    }
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let address = obtain_leases(&mut cluster, 20, 1).held[0].prefix.to_string();

@@ -68,7 +68,9 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
     let tables = Endpoint::start().hook(&cluster, "billing", 200) + "[history]\nkeep = \"1d\"";
-    STORES.iter().for_each(|name| append_config(&cluster, name, &tables));
+    for name in STORES {
+        append_config(&cluster, name, &tables);
+    }
     cluster.start_all().unwrap();
     until(&mut cluster, "liveness", |_| check_contains(http_get(a, "/livez").1, "ok"));
     assert_eq!(http_get(a, "/readyz").0, 503, "it has no network");
@@ -185,7 +187,9 @@ fn leader_without_quorum_is_not_ready() {
     let name = cluster.leader().unwrap();
     let leader = stores[STORES.iter().position(|store| *store == name).unwrap()];
     until(&mut cluster, "readiness", |_| check_contains(http_get(leader, "/readyz").1, "ok"));
-    STORES.iter().filter(|store| **store != name).for_each(|store| cluster.kill(store).unwrap());
+    for store in STORES.iter().filter(|store| **store != name) {
+        cluster.kill(store).unwrap();
+    }
     wait_for_sample(&mut cluster, leader, "store_is_leader 0.0");
     assert_eq!(http_get(leader, "/readyz").0, 503);
 }

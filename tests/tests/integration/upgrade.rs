@@ -260,7 +260,9 @@ fn recover_released(from: Release, disaster: Disaster) {
     let later = obtain_leases(&mut cluster, 20, 3);
     wait_for_store(&mut cluster, "store-3");
     disaster.damage(&mut cluster).unwrap();
-    STORES.iter().for_each(|name| cluster.set_program(name, &binary()).unwrap());
+    for name in STORES {
+        cluster.set_program(name, &binary()).unwrap();
+    }
     println!("{}", disaster.recover(&mut cluster).unwrap());
     cluster
         .wait_until("the frontends to join", TIMEOUT, |cluster| {

@@ -72,7 +72,7 @@ impl Client {
                 message = message.pd(2, &prefixes);
             }
             if let Some(name) = self.name {
-                let labels = items(name.split('.').filter(|_| !name.is_empty()), 1);
+                let labels = if name.is_empty() { Vec::new() } else { items(name.split('.'), 1) };
                 message = message.option(code::CLIENT_FQDN, [vec![1], labels].concat());
             }
         }

@@ -195,6 +195,7 @@ fn pools(response: &Response, client: &Client) -> BTreeMap<String, String> {
         let [_, _, subnet, delegated, _, _, addresses, _] = lease.address.segments();
         (lease.length, subnet, delegated >> 12 | addresses)
     };
-    let pools: BTreeSet<_> = response.all_leases().iter().filter(|_| client.is_first).map(pool).collect();
+    let pools: BTreeSet<_> =
+        if client.is_first { response.all_leases().iter().map(pool).collect() } else { BTreeSet::new() };
     [("pools".to_owned(), format!("{pools:?}"))].into()
 }

@@ -201,7 +201,9 @@ impl Generator {
     fn define_classes(&mut self) {
         let mut names = vec!["Staff", "boot", "boot-options", "lab_1"];
         for name in ["VENDOR_CLASS_docsis3.0", "VENDOR_CLASS_HTTPClient", "ALL", "KNOWN", "UNKNOWN"] {
-            names.extend(self.sometimes("built-in classes").then_some(name));
+            if self.sometimes("built-in classes") {
+                names.push(name);
+            }
         }
         names.shuffle(&mut self.rng);
         for (at, name) in names.iter().enumerate() {
@@ -300,14 +302,16 @@ impl Generator {
             _ => json!({}),
         };
         self.maybe_set(&mut selector, "rapid-commit", &[true]);
-        for (at, subnet) in subnets.iter_mut().enumerate().filter(|_| shape != "shared") {
-            for (key, value) in selector.as_object().into_iter().flatten() {
-                subnet[key] = value.clone();
-            }
-            if shape == "by port" {
-                subnet["interface-id"] = format!("vlan-{}", first + at).into();
-            } else if shape == "by class" && at == 0 {
-                self.guard(subnet);
+        if shape != "shared" {
+            for (at, subnet) in subnets.iter_mut().enumerate() {
+                for (key, value) in selector.as_object().into_iter().flatten() {
+                    subnet[key] = value.clone();
+                }
+                if shape == "by port" {
+                    subnet["interface-id"] = format!("vlan-{}", first + at).into();
+                } else if shape == "by class" && at == 0 {
+                    self.guard(subnet);
+                }
             }
         }
         let count = |key: &str| self.server[key].as_array().map_or(0, Vec::len);
@@ -396,7 +400,11 @@ impl Generator {
             vendor: self.pick(&vendors),
             user_class: self.pick(&[None, Some("staff"), Some("café")]),
             architecture: self.pick(&[None, Some(7), Some(16)]),
-            name: Some(self.pick(&names)).filter(|_| self.rng.random_bool(0.4)),
+            name: {
+                // Drawn even if unused, so that each seed keeps its site.
+                let name = self.pick(&names);
+                if self.rng.random_bool(0.4) { Some(name) } else { None }
+            },
             requests_options: self.rng.random_bool(0.85),
             requests_prefix: self.rng.random(),
             rapid_commit: self.rng.random(),

@@ -136,7 +136,10 @@ impl TrafficChecker {
             }
             MessageKind::Release | MessageKind::Decline => {
                 client.waiting.clear();
-                return listed.into_iter().for_each(|lease| self.assignments.end(client.number, lease));
+                for lease in listed {
+                    self.assignments.end(client.number, lease);
+                }
+                return;
             }
             MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => return,
         };

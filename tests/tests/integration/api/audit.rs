@@ -58,7 +58,9 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
     assert_eq!(admin_with(&cluster, &otto, &["audit"]).status.code(), Some(5));
 
     let before = admin_json(&cluster, &["audit"]);
-    STORES.iter().for_each(|name| cluster.kill(name).unwrap());
+    for name in STORES {
+        cluster.kill(name).unwrap();
+    }
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
     assert_eq!(admin_json(&cluster, &["audit"]), before);

@@ -106,7 +106,9 @@ fn strike(cluster: &mut LocalCluster, disaster: Disaster, frontends: Frontends) 
     }
     // Only a frontend can show what is missing while the up-to-date node is down.
     if disaster == Disaster::Reverted && killed < 2 {
-        STORES[1..].iter().for_each(|name| cluster.start(name).unwrap());
+        for name in &STORES[1..] {
+            cluster.start(name).unwrap();
+        }
         let refusal = cluster.leasehold(&["recover", "--yes"]).unwrap_err().to_string();
         assert!(refusal.contains("Start or reconnect store-1"), "{refusal}");
     }
@@ -218,7 +220,9 @@ fn recover_changes_nothing_without_need_or_confirmation() {
     let (mut cluster, _dir) = start();
     let id = cluster.status().unwrap().cluster_id;
     assert_eq!(cluster.leasehold(&["recover", "--yes"]).unwrap()["action"], "none");
-    STORES[1..].iter().for_each(|name| cluster.kill(name).unwrap());
+    for name in &STORES[1..] {
+        cluster.kill(name).unwrap();
+    }
     let recover =
         |args: &[&str]| cluster.leasehold(&[&["recover"], args].concat()).map_err(|e| e.to_string());
     let lost = "--lost=store-2,store-3";
@@ -236,7 +240,9 @@ fn recover_changes_nothing_without_need_or_confirmation() {
 fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {
-        STORES.iter().for_each(|name| cluster.kill(name).unwrap());
+        for name in STORES {
+            cluster.kill(name).unwrap();
+        }
         assert!(Command::new("sh").args(["-ec", script]).current_dir(dir.path()).status().unwrap().success());
         cluster.start_all().unwrap();
     };

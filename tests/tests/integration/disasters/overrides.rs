@@ -46,7 +46,9 @@ fn r11_pools_are_opened_one_at_a_time_without_another_restore() {
 fn r11_a_site_that_was_reverted_whole_is_recovered_as_status_advises() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {
-        FRONTENDS.iter().chain(&STORES).for_each(|name| cluster.kill(name).unwrap());
+        for name in FRONTENDS.iter().chain(&STORES) {
+            cluster.kill(name).unwrap();
+        }
         assert!(Command::new("sh").args(["-ec", script]).current_dir(dir.path()).status().unwrap().success());
         cluster.start_all().unwrap();
         cluster.wait_serving(&FRONTENDS).unwrap();

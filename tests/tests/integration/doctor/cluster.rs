@@ -119,7 +119,9 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
         outside,
     );
 
-    STORES[1..].iter().for_each(|name| cluster.kill(name).unwrap());
+    for name in &STORES[1..] {
+        cluster.kill(name).unwrap();
+    }
     expect_finding("two store nodes are killed", ("quorum", "no quorum"), outside);
     expect_finding("the same, at a frontend", ("process", "not connected to the store"), || inside("fe-b"));
     cluster.kill("store-1").unwrap();

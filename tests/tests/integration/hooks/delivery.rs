@@ -42,7 +42,10 @@ impl Endpoint {
             Vec::from_iter(stream.by_ref().lines().map_while(Result::ok).take_while(|l| !l.is_empty()));
         let len =
             head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
-        let mut body = vec![0; len.filter(|_| !self.is_down.load(Ordering::Relaxed))?];
+        if self.is_down.load(Ordering::Relaxed) {
+            return None;
+        }
+        let mut body = vec![0; len?];
         stream.read_exact(&mut body).ok()?;
         let status = &head[0].strip_prefix("POST /")?[..3];
         if status == "200" {
@@ -86,9 +89,9 @@ pub(super) fn wait_for_hook(cluster: &mut LocalCluster, name: &str, check: impl 
 fn deliver_through_failures(per_second: u32, secs: u64, has_hook: bool) {
     let ((mut cluster, _dir), endpoint) = (lay_out(3, &["fe-a"]), Endpoint::start());
     if has_hook {
-        STORES
-            .iter()
-            .for_each(|name| append_config(&cluster, name, &endpoint.hook(&cluster, "billing", 200)));
+        for name in STORES {
+            append_config(&cluster, name, &endpoint.hook(&cluster, "billing", 200));
+        }
     }
     serve(&mut cluster);
     let plan = new_client_plan(&cluster, per_second, Duration::from_secs(secs));

@@ -113,7 +113,9 @@ fn the_documented_proxies_pass_edits_watches_and_stale_reads() {
         assert!(written.status.success(), "{program}: {written:?}");
         expect_an_event(&proxy);
 
-        STORES[..2].iter().for_each(|name| site.cluster.kill(name).unwrap());
+        for name in &STORES[..2] {
+            site.cluster.kill(name).unwrap();
+        }
         let last = api.on(&site, STORES[2]);
         until(&mut site.cluster, "the loss of the quorum", |_| {
             (last.get("/healthz").status == 503).then_some(()).ok_or(String::new())

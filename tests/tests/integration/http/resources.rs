@@ -67,7 +67,9 @@ fn a_host_can_be_put_as_it_was_read(api: &Client) {
     });
     assert_eq!(api.put("/v1/hosts/printer", &host).expect(200)["changed"], true);
     let read = api.get("/v1/hosts/printer").expect(200);
-    host.as_object().unwrap().iter().for_each(|(key, value)| assert_eq!(read[key], *value, "{key}"));
+    for (key, value) in host.as_object().unwrap().iter() {
+        assert_eq!(read[key], *value, "{key}");
+    }
     assert_eq!(api.put("/v1/hosts/printer", &read).expect(200)["changed"], false);
     for (body, status, reason) in [
         (json!({ "adresses": [] }), 400, "adresses"),

@@ -35,7 +35,9 @@ pools = ['solo']
 /// A cluster with lease history, a few leases and a host.
 fn start() -> (Site, Client) {
     let mut site = Site::start_with(3, |cluster| {
-        NODES.iter().for_each(|node| append_config(cluster, node, "[history]\nkeep = '1d'"));
+        for node in NODES {
+            append_config(cluster, node, "[history]\nkeep = '1d'");
+        }
     });
     let outcome =
         Run::start(new_client_plan(&site.cluster, 10, Duration::from_secs(1))).unwrap().join().unwrap();
@@ -156,7 +158,9 @@ fn cursors_work_on_any_node(site: &Site, api: &Client) {
     }
     // More than one page of the RPC.
     let before = column("history/changes", 10_000, "/holder/prefix").len();
-    (1..=3).for_each(|batch| import(api, batch * 1000..batch * 1000 + 700, ""));
+    for batch in 1..=3 {
+        import(api, batch * 1000..batch * 1000 + 700, "");
+    }
     let changes = column("history/changes", 900, "/holder/prefix");
     assert_eq!([changes.len(), std::collections::BTreeSet::from_iter(changes).len()], [before + 2100; 2]);
 

@@ -33,7 +33,9 @@ impl Site {
         let (mut cluster, dir) = lay_out(stores, &["fe-a", "fe-b"]);
         let names = cluster.layout().stores().iter().map(|(name, _)| name.clone());
         let addresses: BTreeMap<_, _> = names.zip(cluster.layout().enable_http().unwrap()).collect();
-        addresses.keys().for_each(|name| append_config(&cluster, name, "requests_per_second = 100000"));
+        for name in addresses.keys() {
+            append_config(&cluster, name, "requests_per_second = 100000");
+        }
         edit(&cluster);
         cluster.start_all().unwrap();
         configure(&mut cluster);
@@ -148,7 +150,9 @@ impl Client {
     ) -> io::Result<Stream> {
         let mut request = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n{}", self.address, self.headers);
         request.extend(self.token.iter().map(|token| format!("Authorization: Bearer {token}\r\n")));
-        request.extend((!content_type.is_empty()).then(|| format!("Content-Type: {content_type}\r\n")));
+        if !content_type.is_empty() {
+            request += &format!("Content-Type: {content_type}\r\n");
+        }
         request += &format!("Content-Length: {}\r\n\r\n", body.len());
         let (mut reader, mut head) = (BufReader::new(self.connect()?), String::new());
         reader.get_mut().write_all(&[request.as_bytes(), body].concat())?;

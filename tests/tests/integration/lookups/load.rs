@@ -38,7 +38,9 @@ impl Provider {
             if has_accounting {
                 let hook =
                     format!("[[hook]]\nname = 'billing'\n{}", settings(cluster, &[&radius.accounting]));
-                STORES.iter().for_each(|name| append_config(cluster, name, &hook));
+                for name in STORES {
+                    append_config(cluster, name, &hook);
+                }
             }
         });
         radius.start(&mut site.cluster, "");

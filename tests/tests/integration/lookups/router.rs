@@ -78,7 +78,7 @@ impl Router {
             .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, self.number])
             .oro(&[17, 23, 24, 41, 59, 65000])
             .raw(&self.extra_options);
-        let last = self.last.as_ref().filter(|_| kind != kind::SOLICIT);
+        let last = if kind == kind::SOLICIT { None } else { self.last.as_ref() };
         if let Some(server) = last.and_then(Response::server_id) {
             message = message.option(code::SERVER_ID, server);
         }

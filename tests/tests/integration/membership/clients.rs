@@ -36,7 +36,9 @@ impl Site {
         wait_for_renewals();
         action(self);
         wait_for_renewals();
-        runs.iter().for_each(Run::finish_early);
+        for run in runs.iter() {
+            run.finish_early();
+        }
         let outcomes = runs.map(|run| run.join().unwrap());
         let report = &outcomes[0].report;
         println!(
@@ -47,7 +49,9 @@ impl Site {
             report.retransmissions.values().sum::<u64>(),
             report.longest_waits.renewal_ms
         );
-        outcomes.iter().for_each(|outcome| expect_clean(what, outcome));
+        for outcome in outcomes.iter() {
+            expect_clean(what, outcome);
+        }
         until("all leases in the store", || {
             let leases = self.list(&["leases", "--state", "active"]);
             let address = |lease: &Value| lease["lease"].as_str()?.split('/').next()?.parse().ok();

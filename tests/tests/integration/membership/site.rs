@@ -130,7 +130,9 @@ impl Site {
     /// Writes the node files and the profile of a site that starts with these store nodes.
     pub(super) fn write_initial_stores(&mut self, names: &[&str]) {
         self.addresses.extend(names.iter().map(|name| ((*name).to_owned(), free_address())));
-        names.iter().for_each(|name| self.write_node_file(name, names, "bootstrap = false\n"));
+        for name in names.iter() {
+            self.write_node_file(name, names, "bootstrap = false\n");
+        }
         self.write_profile(names);
     }
 

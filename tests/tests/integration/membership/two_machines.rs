@@ -23,11 +23,15 @@ impl Site {
     }
 
     fn fail(&mut self, machine: Machine) {
-        machine.iter().for_each(|name| self.kill(name));
+        for name in machine.iter() {
+            self.kill(name);
+        }
     }
 
     fn boot(&mut self, machine: Machine) {
-        machine.iter().for_each(|name| self.start(name, &[]));
+        for name in machine.iter() {
+            self.start(name, &[]);
+        }
     }
 
     fn expect_full_service(&self) {

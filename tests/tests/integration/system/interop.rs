@@ -32,7 +32,9 @@ fn with_clients(
         let mut subjects = subjects(lab, &[Place::Direct, Place::Relayed])?;
         let rows = scenario(lab, &mut server, &mut subjects)?;
         println!("{test}:");
-        rows.iter().for_each(|row| println!("  {row}"));
+        for row in rows.iter() {
+            println!("  {row}");
+        }
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));

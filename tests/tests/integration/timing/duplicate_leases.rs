@@ -64,7 +64,9 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
     let leases = wait_until("the leases of all clients in the store", TIMEOUT, || {
         let leases = cluster.active_leases()?;
         let mut by_client: BTreeMap<String, usize> = BTreeMap::new();
-        leases.into_values().for_each(|duid| *by_client.entry(duid).or_default() += 1);
+        for duid in leases.into_values() {
+            *by_client.entry(duid).or_default() += 1;
+        }
         Ok((by_client.len() >= expected).then_some(by_client))
     })?;
     let duplicates = leases.values().filter(|count| **count > 1).count();

@@ -247,7 +247,9 @@ fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
         .iter()
         .map(|link| Run::start(renewing(&cluster, *link, 60, Duration::from_secs(6))).unwrap())
         .collect();
-    runs.iter().for_each(|run| wait_for_elapsed(run, 6000));
+    for run in runs.iter() {
+        wait_for_elapsed(run, 6000);
+    }
     let mut all = Shares::new();
     for (name, responses) in runs.iter().flat_map(|run| shares(&cluster, run)) {
         *all.entry(name).or_default() += responses;
@@ -332,7 +334,9 @@ fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
     assert!(before["fe-2"] > 0 && before["standby"] == 0, "{before:?}");
     cluster.kill("fe-2").unwrap();
     let killed_at = shares(&cluster, &runs[1]);
-    runs.iter().for_each(|run| wait_for_elapsed(run, 9000));
+    for run in runs.iter() {
+        wait_for_elapsed(run, 9000);
+    }
     for (run, link) in runs.iter().zip(link_ids) {
         let own = format!("fe-{link}");
         let responses = shares(&cluster, run);

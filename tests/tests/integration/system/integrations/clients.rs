@@ -86,7 +86,9 @@ impl<'lab> Clients<'lab> {
     }
 
     pub(crate) fn renew(&mut self, numbers: Range<u16>, change: impl Fn(&mut Client)) -> Result<()> {
-        self.all.range_mut(numbers.clone()).for_each(|(_, client)| change(client));
+        for (_, client) in self.all.range_mut(numbers.clone()) {
+            change(client);
+        }
         self.exchange(msg::RENEW, &numbers.collect::<Vec<_>>())
     }
 
@@ -147,8 +149,8 @@ impl<'lab> Clients<'lab> {
                         (self.lab.near_address(side), 547),
                     )?;
                 }
-                while let Some(len) =
-                    (!pending.is_empty()).then(|| self.socket.recv(&mut buffer).ok()).flatten()
+                while !pending.is_empty()
+                    && let Ok(len) = self.socket.recv(&mut buffer)
                 {
                     let response = ServerMessage::decode(unwrap_relay_reply(&buffer[..len])?.payload)?;
                     let [round, number @ ..] = response.transaction_id.0;

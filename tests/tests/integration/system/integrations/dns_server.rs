@@ -158,9 +158,9 @@ impl<'lab> DnsServer<'lab> {
     pub(crate) fn rndc(&self, action: &str) -> Result<()> {
         let named = debian::program("named")?.path().to_owned();
         let mut argv = command(self.lab, "named", &format!("-s fd00:5::c -k $LAB/dns.keys {action}"))?;
-        argv.iter_mut()
-            .filter(|arg| **arg == named)
-            .for_each(|arg| *arg = named.with_file_name("rndc").into());
+        for arg in argv.iter_mut().filter(|arg| **arg == named) {
+            *arg = named.with_file_name("rndc").into();
+        }
         self.lab.run(Node::Core, &argv).map(drop)
     }
 

@@ -181,7 +181,11 @@ impl Requestor {
         for (code, data) in options(&message[4..]) {
             match code {
                 13 => ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(data)),
-                45 => options(data).for_each(|(code, lease)| self.count(code, lease)),
+                45 => {
+                    for (code, lease) in options(data) {
+                        self.count(code, lease);
+                    }
+                }
                 100 => self.base_time = Some(data.to_vec()),
                 _ => {}
             }

@@ -85,7 +85,9 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
     let mut times = [Vec::new(), Vec::new()];
     for number in 1000..1021 {
         clients.add(number..number + 1)?;
-        times.iter_mut().zip(wait_for_both(&clients, Instant::now())?).for_each(|(all, time)| all.push(time));
+        for (all, time) in times.iter_mut().zip(wait_for_both(&clients, Instant::now())?) {
+            all.push(time);
+        }
     }
     let medians = times.map(|mut all| *all.select_nth_unstable(10).1);
     println!(
