@@ -38,6 +38,8 @@ pub struct Problems<'s> {
     pub source: &'s Source,
     found: RefCell<Vec<ConfigError>>,
     errors: Cell<usize>,
+    /// The indexes in `found` of the errors about invalid UTF-8.
+    undecoded: RefCell<Vec<usize>>,
     /// The tokens and tables parsed so far. Their limits apply to all files together.
     pub(super) parsed: Cell<(usize, usize)>,
     /// The declared keys of each table, if they are being collected.
@@ -50,6 +52,7 @@ impl<'s> Problems<'s> {
             source,
             found: RefCell::new(Vec::new()),
             errors: Cell::new(0),
+            undecoded: RefCell::default(),
             parsed: Cell::default(),
             outlines: None,
         }
@@ -75,6 +78,20 @@ impl<'s> Problems<'s> {
     /// Records an error at a byte offset.
     pub fn add(&self, offset: usize, field: impl Into<String>, message: impl Into<String>) {
         self.record(offset, field.into(), message.into(), false);
+    }
+
+    /// Records an error about invalid UTF-8.
+    pub(super) fn add_undecoded(&self, offset: usize, message: String) {
+        if !self.is_full() {
+            self.undecoded.borrow_mut().push(self.found.borrow().len());
+            self.add(offset, "", message);
+        }
+    }
+
+    /// The error about invalid UTF-8 with the lowest line number.
+    pub(super) fn first_undecoded(&self) -> Option<ConfigError> {
+        let (found, indexes) = (self.found.borrow(), self.undecoded.borrow());
+        indexes.iter().map(|index| &found[*index]).min_by_key(|error| error.line).cloned()
     }
 
     /// Records a warning.

@@ -14,7 +14,6 @@ use crate::error::{ConfigError, ConfigErrors};
 
 /// Maximum file size: eight times the largest network configuration. Also bounds a read of `/dev/zero`.
 pub const BYTES_MAX: u64 = 64 << 20;
-pub(super) const NOT_UTF_8: &str = "invalid UTF-8";
 
 /// A file's decoded text, with offset-to-line lookup.
 #[derive(Clone, Debug)]
@@ -131,7 +130,7 @@ impl Source {
         let column = 1 + self.text[start..at].chars().count();
         let (character, ..) = WINDOWS_1252.decode(std::slice::from_ref(&byte));
         format!(
-            "{NOT_UTF_8}: byte 0x{byte:02x} in column {column} (`{character}` if the encoding is \
+            "invalid UTF-8: byte 0x{byte:02x} in column {column} (`{character}` if the encoding is \
              Windows-1252); save the file as UTF-8"
         )
     }

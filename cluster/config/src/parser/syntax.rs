@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 use toml_parser::lexer::TokenKind;
 
 use super::problems::Problems;
-use super::source::{NOT_UTF_8, Source, decode};
+use super::source::{Source, decode};
 use super::{confusables, duplicates, json};
 
 /// The TOML parser needs about 100 bytes of memory per token and 1 KiB per table. The largest valid network, with
@@ -21,6 +21,12 @@ const UPLOAD_TOKENS_MAX: usize = 1_000_000;
 const UPLOAD_TABLES_MAX: usize = 50_000;
 /// In larger files only the first syntax error is reported, because the parser may store one for every byte.
 const RECOVERY_BYTES_MAX: usize = 2 << 20;
+
+/// A syntax error's message. Uploads are checked for invalid UTF-8 before other errors are reported.
+enum SyntaxError {
+    NotUtf8(String),
+    Other(String),
+}
 
 /// Counts tokens without storing them. Fails with the offset at which a limit is exceeded.
 fn check_size(
@@ -70,23 +76,28 @@ pub(super) fn parse_file<'s>(
     source: &'s Source,
     start: usize,
 ) -> Option<Spanned<DeTable<'s>>> {
-    let report = |at: usize, message: String| problems.add(start + at, "", message);
+    let report = |at: usize, error: SyntaxError| match error {
+        SyntaxError::NotUtf8(message) => problems.add_undecoded(start + at, message),
+        SyntaxError::Other(message) => problems.add(start + at, "", message),
+    };
     let parsed = check_size(&source.text, problems.parsed.get());
-    problems.parsed.set(parsed.map_err(|(at, message)| report(at, message)).ok()?);
+    problems.parsed.set(parsed.map_err(|(at, message)| report(at, SyntaxError::Other(message))).ok()?);
     let table = if json::is_json(&source.text) {
         json::parse(&source.text)
-            .map_err(|(at, message)| report(at, cause(source, at, "JSON").unwrap_or(message)))
+            .map_err(|(at, message)| {
+                report(at, cause(source, at, "JSON").unwrap_or(SyntaxError::Other(message)))
+            })
             .ok()?
     } else {
         parse_toml(source, report)?
     };
     for (at, byte) in undecoded_values(source, table.get_ref()).into_iter().take(PRINTED_MAX) {
-        report(at, source.undecoded_message(at, byte));
+        report(at, SyntaxError::NotUtf8(source.undecoded_message(at, byte)));
     }
     Some(table)
 }
 
-fn parse_toml(source: &Source, report: impl Fn(usize, String)) -> Option<Spanned<DeTable<'_>>> {
+fn parse_toml(source: &Source, report: impl Fn(usize, SyntaxError)) -> Option<Spanned<DeTable<'_>>> {
     let (table, errors) = if source.text.len() <= RECOVERY_BYTES_MAX {
         let (table, errors) = DeTable::parse_recoverable(&source.text);
         (errors.is_empty().then_some(table), errors)
@@ -104,26 +115,26 @@ fn parse_toml(source: &Source, report: impl Fn(usize, String)) -> Option<Spanned
             // Each explanation scans the file.
             None if index < PRINTED_MAX && error.message() == "duplicate key" => {
                 let (at, message) = duplicates::explain(source, offset);
-                report(at, message);
+                report(at, SyntaxError::Other(message));
             }
-            None => report(offset, format!("invalid TOML: {}", error.message())),
+            None => report(offset, SyntaxError::Other(format!("invalid TOML: {}", error.message()))),
         }
     }
     table
 }
 
 /// Looks for invalid UTF-8, a Markdown fence or a confusable character in the line.
-fn cause(source: &Source, offset: usize, format: &str) -> Option<String> {
+fn cause(source: &Source, offset: usize, format: &str) -> Option<SyntaxError> {
     let (start, line) = source.line_at(offset);
     let first = source.undecoded.partition_point(|(at, _)| *at < start);
     if let Some((at, byte)) = source.undecoded.get(first).filter(|(at, _)| *at <= start + line.len()) {
-        return Some(source.undecoded_message(*at, *byte));
+        return Some(SyntaxError::NotUtf8(source.undecoded_message(*at, *byte)));
     }
     if line.trim_start().starts_with("```") {
-        return Some("unexpected Markdown code fence; delete this line".to_owned());
+        return Some(SyntaxError::Other("unexpected Markdown code fence; delete this line".to_owned()));
     }
     let (column, confusable) = confusables::find_in_line(line)?;
-    Some(format!("invalid {format}: column {column} contains {confusable}"))
+    Some(SyntaxError::Other(format!("invalid {format}: column {column} contains {confusable}")))
 }
 
 /// Finds invalid UTF-8 in keys and values. It is harmless in comments.
@@ -171,8 +182,7 @@ pub fn uploaded_text(bytes: &[u8]) -> Result<String, String> {
     source.undecoded = undecoded;
     let problems = Problems::new(&source);
     parse(&problems);
-    let errors = problems.finish(Some(())).err().into_iter().flat_map(|errors| errors.0);
-    match errors.into_iter().find(|error| error.message.starts_with(NOT_UTF_8)) {
+    match problems.first_undecoded() {
         Some(error) => Err(format!("line {}: {}", error.line, error.message)),
         None => Ok(text),
     }
