@@ -239,7 +239,8 @@ impl HostOutcome {
     }
 }
 
-/// Replaces the names of flags and network file keys with those of this API.
+/// Replaces the names of flags and network file keys with those of this API. This works on text, because the store
+/// sends its refusals as text, with the names in the middle of sentences.
 pub(super) fn reword(message: &str) -> String {
     message.replace("--allow-lease-loss", "allow_lease_loss=true").replace("link_layer", "mac")
 }
