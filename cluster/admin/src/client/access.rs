@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold_common::progress;
@@ -23,7 +23,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use super::election::RetryState;
-use super::error::AdminError;
+use super::error::{AdminError, FailedAttempt};
 
 /// Timeout for one RPC to one node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -224,23 +224,8 @@ impl StoreAccess {
         &self,
         rpc: impl AsyncFn(StoreChannel) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
-        let start = Instant::now();
         // Boxed, because a command's future may contain many calls.
-        let rounds = Box::pin(async {
-            loop {
-                let mut retry = RetryState::default();
-                let response = self.try_nodes(&rpc, &mut retry).await;
-                let may_wait = self.waits_for_election && start.elapsed() < ELECTION_TIMEOUT;
-                let is_early = self.start_deadline.is_some_and(|deadline| Instant::now() < deadline);
-                let should_wait = may_wait && retry.should_retry() || is_early && retry.may_be_starting();
-                if response.is_ok() || !should_wait {
-                    return response;
-                }
-                drop(response);
-                self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clear();
-                tokio::time::sleep(ELECTION_PAUSE).await;
-            }
-        });
+        let rounds = Box::pin(self.try_nodes(&rpc));
         // Users of a sticky client show their own progress.
         if self.is_interactive() && self.last.is_none() {
             progress::with_spinner("waiting for the store", rounds).await
@@ -249,84 +234,29 @@ impl StoreAccess {
         }
     }
 
-    /// Tries each node once, following redirects.
+    /// This is compiled once for every call site, so all decisions belong in [`Failover`].
     async fn try_nodes<T>(
         &self,
         rpc: &impl AsyncFn(StoreChannel) -> Result<Response<T>, Status>,
-        retry: &mut RetryState,
     ) -> Result<T, AdminError> {
-        // Each address, with the node that redirected to it, if any.
-        let mut next: VecDeque<(String, Option<String>)> =
-            self.known_addresses().into_iter().map(|address| (address, None)).collect();
-        let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut connected = last().and_then(|last| last.clone()).map(|(address, client)| {
-            next.push_front((address, None));
-            client
-        });
-        let mut tried = Vec::new();
-        let mut redirects = 0;
-        let mut any_reached = false;
-        while let Some((address, redirected_by)) = next.pop_front() {
-            let label = match &redirected_by {
-                Some(by) => format!("  {address} (leader address reported by {by})"),
-                None => format!("  {address}"),
-            };
-            let client = match connected.take().map_or_else(|| self.client(&address), Ok) {
-                Ok(client) => client,
-                Err(message) => {
-                    tried.push(format!("{label}: {message}"));
-                    self.record_unreachable(&address, message);
-                    continue;
-                }
-            };
-            let call = rpc(StoreChannel::new(client.clone(), self.caller.clone()));
-            let status = match tokio::time::timeout(CALL_TIMEOUT, call).await {
+        let mut failover = Failover::new(self);
+        loop {
+            let target = failover.next_target().await?;
+            let call = rpc(StoreChannel::new(target.channel.clone(), self.caller.clone()));
+            match tokio::time::timeout(CALL_TIMEOUT, call).await {
                 Ok(Ok(response)) => {
-                    if let Some(mut last) = last() {
-                        *last = Some((address, client));
-                    }
+                    failover.record_success(target);
                     return Ok(response.into_inner());
                 }
-                Ok(Err(status)) => status,
-                Err(_) => {
-                    Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()))
-                }
-            };
-            let leader = leader_of(&status);
-            let should_move_on = leader.is_some() || is_transient(status.code());
-            if let Some(mut last) = last() {
-                last.take_if(|(known, _)| should_move_on && *known == address);
-            }
-            if leader.is_some() {
-                retry.record_redirect();
-            } else {
-                retry.record_error(&status);
-            }
-            match leader {
-                Some(leader) if redirects < REDIRECTS_MAX => {
-                    redirects += 1;
-                    // This node responded, even if the leader turns out to be unreachable.
-                    any_reached = true;
-                    next.push_front((leader, Some(address)));
-                }
-                _ if should_move_on => {
-                    // Only locally generated statuses have a source.
-                    let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
-                    if is_unreachable {
-                        self.record_unreachable(&address, status.message().to_owned());
-                    }
-                    any_reached |= !is_unreachable;
-                    tried.push(format!("{label}: {}", status.message()));
-                }
-                _ => return Err(self.refusal(&address, &status)),
+                Ok(Err(status)) => failover.record_failure(target, &status),
+                Err(_) => failover.record_timeout(target),
             }
         }
-        let is_outcome_unknown = retry.must_not_retry;
-        Err(if any_reached {
-            AdminError::Unavailable { tried, is_outcome_unknown }
-        } else {
-            AdminError::Unreachable { tried, is_outcome_unknown }
-        })
+    }
+
+    /// Locks the connection to the last node that responded. `None` unless this client is sticky.
+    fn lock_last(&self) -> Option<MutexGuard<'_, Option<Connection>>> {
+        self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn refusal(&self, address: &str, status: &Status) -> AdminError {
@@ -346,6 +276,151 @@ impl StoreAccess {
             _ => format!("refused by {address}: {why}"),
         };
         AdminError::Refused { message, code }
+    }
+}
+
+/// The node for one attempt.
+struct Target {
+    address: String,
+    redirected_by: Option<String>,
+    channel: Channel,
+}
+
+/// One pass over the nodes, which tries each once and follows redirects.
+#[derive(Default)]
+struct Round {
+    /// Each address, with the node that redirected to it, if any.
+    next: VecDeque<(String, Option<String>)>,
+    /// A sticky client's connection to the first address.
+    connected: Option<Channel>,
+    tried: Vec<FailedAttempt>,
+    redirects: usize,
+    any_reached: bool,
+    /// Ends the round early.
+    refusal: Option<AdminError>,
+    retry: RetryState,
+}
+
+impl Round {
+    fn new(access: &StoreAccess) -> Self {
+        let next = access.known_addresses().into_iter().map(|address| (address, None)).collect();
+        let mut round = Self { next, ..Self::default() };
+        if let Some((address, channel)) = access.lock_last().and_then(|last| last.clone()) {
+            round.next.push_front((address, None));
+            round.connected = Some(channel);
+        }
+        round
+    }
+
+    fn take_error(&mut self) -> AdminError {
+        if let Some(refusal) = self.refusal.take() {
+            return refusal;
+        }
+        let (tried, is_outcome_unknown) = (std::mem::take(&mut self.tried), self.retry.must_not_retry);
+        if self.any_reached {
+            AdminError::Unavailable { tried, is_outcome_unknown }
+        } else {
+            AdminError::Unreachable { tried, is_outcome_unknown }
+        }
+    }
+}
+
+/// Chooses the nodes for one call and judges their failures. Repeats the round during an election or a start.
+struct Failover<'a> {
+    access: &'a StoreAccess,
+    start: Instant,
+    round: Round,
+}
+
+impl<'a> Failover<'a> {
+    fn new(access: &'a StoreAccess) -> Self {
+        Self { access, start: Instant::now(), round: Round::new(access) }
+    }
+
+    /// Returns the next node to try, or the call's error if there is none.
+    async fn next_target(&mut self) -> Result<Target, AdminError> {
+        loop {
+            if let Some(target) = self.next_in_round() {
+                return Ok(target);
+            }
+            if !self.should_wait() {
+                return Err(self.round.take_error());
+            }
+            self.access.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            tokio::time::sleep(ELECTION_PAUSE).await;
+            self.round = Round::new(self.access);
+        }
+    }
+
+    fn next_in_round(&mut self) -> Option<Target> {
+        if self.round.refusal.is_some() {
+            return None;
+        }
+        while let Some((address, redirected_by)) = self.round.next.pop_front() {
+            let channel = match self.round.connected.take() {
+                Some(channel) => Ok(channel),
+                None => self.access.client(&address),
+            };
+            match channel {
+                Ok(channel) => return Some(Target { address, redirected_by, channel }),
+                Err(why) => {
+                    self.access.record_unreachable(&address, why.clone());
+                    self.round.tried.push(FailedAttempt { node: address, redirected_by, why });
+                }
+            }
+        }
+        None
+    }
+
+    fn should_wait(&self) -> bool {
+        let may_wait = self.access.waits_for_election && self.start.elapsed() < ELECTION_TIMEOUT;
+        let is_early = self.access.start_deadline.is_some_and(|deadline| Instant::now() < deadline);
+        may_wait && self.round.retry.should_retry() || is_early && self.round.retry.may_be_starting()
+    }
+
+    fn record_success(&self, target: Target) {
+        if let Some(mut last) = self.access.lock_last() {
+            *last = Some((target.address, target.channel));
+        }
+    }
+
+    fn record_timeout(&mut self, target: Target) {
+        let status = Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()));
+        self.record_failure(target, &status);
+    }
+
+    fn record_failure(&mut self, target: Target, status: &Status) {
+        let Target { address, redirected_by, .. } = target;
+        let (access, round) = (self.access, &mut self.round);
+        let leader = leader_of(status);
+        let should_move_on = leader.is_some() || is_transient(status.code());
+        if should_move_on && let Some(mut last) = access.lock_last() {
+            last.take_if(|(known, _)| *known == address);
+        }
+        if leader.is_some() {
+            round.retry.record_redirect();
+        } else {
+            round.retry.record_error(status);
+        }
+        match leader {
+            Some(leader) if round.redirects < REDIRECTS_MAX => {
+                round.redirects += 1;
+                // This node responded, even if the leader turns out to be unreachable.
+                round.any_reached = true;
+                round.next.push_front((leader, Some(address)));
+            }
+            _ if should_move_on => {
+                let why = status.message().to_owned();
+                // Only locally generated statuses have a source.
+                let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
+                if is_unreachable {
+                    access.record_unreachable(&address, why.clone());
+                }
+                round.any_reached |= !is_unreachable;
+                round.tried.push(FailedAttempt { node: address, redirected_by, why });
+            }
+            _ => round.refusal = Some(access.refusal(&address, status)),
+        }
     }
 }
 

@@ -150,7 +150,7 @@ async fn inspect_until(
             {
                 Ok(response) => found.push(response),
                 Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
-                    lines.extend(tried)
+                    lines.extend(tried.iter().map(ToString::to_string));
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -15,7 +15,7 @@ pub use access::{CALL_TIMEOUT, StoreAccess};
 pub use arguments::{ProfileSource, StoreArguments};
 pub(crate) use contexts::CONTEXT_ENV;
 pub use contexts::Contexts;
-pub use error::AdminError;
+pub use error::{AdminError, FailedAttempt};
 pub use first_start::FirstStart;
 pub use leasehold_proto_grpc::forward::StoreChannel;
 pub use pages::Pages;

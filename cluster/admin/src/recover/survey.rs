@@ -9,7 +9,7 @@ use leasehold_proto_grpc::services::recovery_client::RecoveryClient;
 use leasehold_proto_grpc::tls::channel;
 use leasehold_store_core::recovery::{Node, Survey};
 
-use crate::client::{AdminError, StoreAccess, StoreChannel};
+use crate::client::{AdminError, FailedAttempt, StoreAccess, StoreChannel};
 
 /// Frontends contact a node within two seconds of its start or election.
 const QUIET_PERIOD: Duration = Duration::from_secs(4);
@@ -59,17 +59,38 @@ pub(super) async fn take(access: &StoreAccess) -> Result<Survey, Failure> {
             if !survey.nodes.is_empty() {
                 return Ok(survey);
             }
-            let mut tried: Vec<_> =
-                survey.unreachable.iter().map(|(node, why)| format!("  {node}: {why}")).collect();
-            tried.push(
-                "Start the store nodes, with empty data directories where the data is lost, and leave the \
-                 frontends running. Then run this command again."
-                    .to_owned(),
-            );
-            return Err(AdminError::Unreachable { tried, is_outcome_unknown: false }.into());
+            return Err(nothing_reachable(&survey));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Describes the attempts for a list in which `address` already labels them.
+fn without_address(address: &str, tried: &[FailedAttempt]) -> String {
+    let mut text = String::new();
+    let mut is_removed = false;
+    for attempt in tried {
+        if !is_removed && attempt.node == address && attempt.redirected_by.is_none() {
+            text.push_str(&attempt.why);
+            is_removed = true;
+        } else {
+            text.push_str(&attempt.to_string());
+        }
+    }
+    text
+}
+
+fn nothing_reachable(survey: &Survey) -> Failure {
+    let mut tried = Vec::new();
+    for (node, why) in &survey.unreachable {
+        tried.push(FailedAttempt { node: node.clone(), redirected_by: None, why: why.clone() });
+    }
+    let mut failure = Failure::from(AdminError::Unreachable { tried, is_outcome_unknown: false });
+    failure.message.push_str(
+        "\nStart the store nodes, with empty data directories where the data is lost, and leave the frontends \
+         running. Then run this command again.",
+    );
+    failure
 }
 
 /// Inspects the nodes in the profile, and all nodes that those know.
@@ -84,7 +105,7 @@ async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
             Ok(node) if survey.node(&node.info.name).is_some() => {}
             Ok(node) => survey.nodes.push(node),
             Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
-                errors.insert(address.clone(), tried.concat().replacen(&format!("  {address}: "), "", 1));
+                errors.insert(address.clone(), without_address(&address, &tried));
             }
             Err(refused) => return Err(refused.into()),
         }

@@ -198,8 +198,7 @@ async fn diagnose(access: &StoreAccess, address: String, error: AdminError) -> U
 fn why(error: &AdminError) -> String {
     match error {
         AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. } => {
-            let last = tried.last().map_or("", String::as_str);
-            last.split_once(": ").map_or(last, |(_, why)| why).to_owned()
+            tried.last().map(|attempt| attempt.why.clone()).unwrap_or_default()
         }
         other => other.to_string(),
     }

@@ -1,6 +1,6 @@
 //! Positions from one cluster are not valid in another, even with the same incarnation.
 
-use leasehold_admin::client::{AdminError, Chunk, Watcher};
+use leasehold_admin::client::{AdminError, Chunk, FailedAttempt, Watcher};
 use leasehold_load::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_proto::v1::watch_leases_request::From;
@@ -40,7 +40,9 @@ fn expect_refused(cluster: &mut LocalCluster, other: u32) {
         let leases = cluster.query("the lease feed", async |access| {
             match access.feed().unwrap().watch(&Default::default(), after).next().await {
                 Err(FeedError::Unavailable(why)) => {
-                    Err(AdminError::Unavailable { tried: vec![why], is_outcome_unknown: false })
+                    let attempt =
+                        FailedAttempt { node: "the lease feed".to_owned(), redirected_by: None, why };
+                    Err(AdminError::Unavailable { tried: vec![attempt], is_outcome_unknown: false })
                 }
                 chunk => Ok(chunk.is_ok()),
             }
