@@ -311,7 +311,9 @@ impl EngineHandler {
             let Some(connection) = &self.connection else { break };
             if let ToStore::Trace(report) = &mut message {
                 let wall_ms = u64::try_from(wall_time().as_millis()).unwrap_or(u64::MAX);
-                report.events.iter_mut().for_each(|event| event.wall_ms = wall_ms);
+                for event in &mut report.events {
+                    event.wall_ms = wall_ms;
+                }
             }
             match connection.send(message) {
                 Ok(()) => {}

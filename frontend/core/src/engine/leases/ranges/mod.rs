@@ -207,7 +207,9 @@ impl Ranges {
     /// broke.
     pub(super) fn start_load(&mut self) {
         self.is_reload = !self.infos.is_empty();
-        self.infos.values_mut().for_each(|info| info.unconfirmed = true);
+        for info in self.infos.values_mut() {
+            info.unconfirmed = true;
+        }
         for pool in self.pools.values_mut() {
             pool.change_all(|range| range.suspend(true));
             pool.demand.reserve.supply = Supply::default();
@@ -234,7 +236,9 @@ impl Ranges {
         if self.is_reload {
             self.drop_unconfirmed();
         }
-        self.pools.values_mut().for_each(|pool| pool.change_all(OwnedRange::finish_load));
+        for pool in self.pools.values_mut() {
+            pool.change_all(OwnedRange::finish_load);
+        }
         self.to_scan.extend(self.pools.keys());
         self.outdated.extend(self.pools.keys());
     }
