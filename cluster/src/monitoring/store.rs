@@ -157,6 +157,11 @@ fn machine(out: &mut MetricSet, counters: &Counters) {
         .map(|(reason, name)| ([name], counters.refused.get(&reason).copied().unwrap_or(0)));
     out.counters("store_updates_refused", "Lease updates rejected", ["reason"], refused);
     out.counter("store_leases_expired", "Leases expired", counters.expired);
+    out.counter(
+        "store_invariant_violations",
+        "Internal errors found while applying log entries",
+        counters.invariant_violations,
+    );
     out.counter("store_adoptions", "Unknown leases adopted", counters.adopted);
     let conflicts = [
         (["two_clients"], counters.conflicts_two_clients),
