@@ -99,6 +99,9 @@ pub const FORMAT_REQUEST_EVENTS: u32 = 5;
 /// cleanup of pools stops at the first that exhausts [`STEP_MAX`].
 pub(crate) const FORMAT_GRADUAL_RELEASE: u32 = 5;
 
+/// Since this format, a handover never lowers the `acked_until` of a lease that a renewal could confirm.
+pub(crate) const FORMAT_HANDOVER_KEEPS_ACKS: u32 = 5;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

@@ -5,6 +5,7 @@ use super::restore::{restore_with, wait_secs};
 use crate::machine::{ConflictKind, RestoreOptions};
 use leasehold_proto::lease::Confirmation::{self, Confirmed, Disputed, Outdated, Restored};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::session::Handover;
 use leasehold_proto::session::UpdateRefusal::NotAdopted;
 use std::time::Duration;
 
@@ -59,6 +60,25 @@ fn r11_a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
     fx.promise(a, address(HELD), 1).unwrap();
     assert_eq!((confirmation(&fx), fx.machine.unconfirmed()), (Confirmed, (0, 0)));
     assert_eq!(fx.report(a, fx.update(UpdateKind::Adopt, address(RELEASED), 2)).err(), Some(NotAdopted));
+}
+
+#[test]
+fn r11_a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
+    let old = old_cluster();
+    let mut fx = restore_with(&old, aged(1));
+    let acked_until = fx.lease(address(HELD)).acked_until;
+    // `b` has loaded the restored lease. In the lost cluster, less of it is left.
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    let renewal = fx.update(UpdateKind::Promise, address(HELD), 1);
+    let leases = vec![LeaseUpdate { ack_until: renewal.valid_until, ..renewal.clone() }];
+    let mut batch = fx.batch(a);
+    let part = Handover { cluster: old.machine.cluster_id(), time: fx.now(), leases, ..Handover::default() };
+    batch.handover = Some(Box::new(part));
+    fx.send(batch);
+    assert_ne!(confirmation(&fx), Restored, "the handover has replaced the record");
+    assert_eq!(fx.lease(address(HELD)).acked_until, acked_until);
+    fx.report(b, LeaseUpdate { valid_until: acked_until, ..renewal }).unwrap();
+    assert_eq!(fx.lease(address(HELD)).valid_until, acked_until);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::conflicts::record_two_clients;
 use super::promise::{LeasePool, fresh_lease, pool_of_update};
 use super::writer::LeaseWriter;
+use crate::machine::format::FORMAT_HANDOVER_KEEPS_ACKS;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::handover::{TimeShift, credited, is_certain};
 use crate::machine::rules::ranges::selection::held_by_others;
@@ -114,6 +115,11 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
             lease.valid = lease.valid.max(known.valid);
             if known.confirmation.is_confirmed() {
                 lease.valid_until = lease.valid_until.max(known.valid_until);
+            }
+            // R3: another frontend may be confirming the lease, with a promise that relies on the recorded time.
+            let may_be_renewed =
+                cluster.format >= FORMAT_HANDOVER_KEEPS_ACKS && known.confirmation.awaits_renewal();
+            if known.confirmation.is_confirmed() || may_be_renewed {
                 lease.acked_until = lease.acked_until.max(known.acked_until);
             }
         }
