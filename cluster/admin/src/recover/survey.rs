@@ -65,19 +65,19 @@ pub(super) async fn take(access: &StoreAccess) -> Result<Survey, Failure> {
     }
 }
 
-/// Describes the attempts for a list in which `address` already labels them.
+/// Describes the attempts in one line, for a list in which `address` already labels them.
 fn without_address(address: &str, tried: &[FailedAttempt]) -> String {
-    let mut text = String::new();
+    let mut parts = Vec::new();
     let mut is_removed = false;
     for attempt in tried {
         if !is_removed && attempt.node == address && attempt.redirected_by.is_none() {
-            text.push_str(&attempt.why);
+            parts.push(attempt.why.clone());
             is_removed = true;
         } else {
-            text.push_str(&attempt.to_string());
+            parts.push(attempt.to_string().trim_start().to_owned());
         }
     }
-    text
+    parts.join("; ")
 }
 
 fn nothing_reachable(survey: &Survey) -> Failure {
@@ -116,4 +116,24 @@ async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
     errors.retain(|address, _| survey.nodes.iter().flat_map(Node::peers).all(|(_, known)| known != address));
     survey.unreachable.extend(errors);
     Ok(survey)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_attempts_are_separated() {
+        let attempt = |node: &str, redirected_by: Option<&str>, why: &str| FailedAttempt {
+            node: node.to_owned(),
+            redirected_by: redirected_by.map(str::to_owned),
+            why: why.to_owned(),
+        };
+        let tried = [attempt("b:7547", Some("a:7547"), "no response"), attempt("a:7547", None, "no leader")];
+        assert_eq!(without_address("a:7547", &tried[1..]), "no leader");
+        assert_eq!(
+            without_address("a:7547", &tried),
+            "b:7547 (leader address reported by a:7547): no response; no leader"
+        );
+    }
 }
