@@ -6,7 +6,7 @@ use clap::Args;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 
 /// Whether a change may take leases from clients.
 #[derive(Args, Debug)]

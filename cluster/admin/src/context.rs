@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use clap::{Args, Subcommand};
+use leasehold_client::{CONTEXT_ENV, Contexts};
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
@@ -11,7 +12,7 @@ use leasehold_config::AdminProfile;
 use leasehold_proto_grpc::tls::SecurityConfig;
 use serde::Serialize;
 
-use crate::client::{CONTEXT_ENV, Contexts, ProfileSource, StoreArguments};
+use crate::connection::{ProfileSource, StoreArguments};
 
 /// Arguments of `leasehold context`.
 #[derive(Args, Debug)]

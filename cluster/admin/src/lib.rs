@@ -1,23 +1,22 @@
 //! Administration of a cluster: the admin [`commands`], [`recover`], [`certs`] and [`context`].
 //!
-//! Start at [`commands`], which has one module per admin command. They reach the store through [`client`], as do the
-//! other tools. [`model`] has the resources that they and the HTTP API print. Client-controlled bytes are printed in hex or escaped. Reconfigure keys are never printed (SEC-07).
+//! Start at [`commands`], which has one module per admin command. Like the other tools, they select a cluster with
+//! [`connection`] and call it through [`leasehold_client`]. Client-controlled bytes are printed in hex or escaped.
+//! Reconfigure keys are never printed (SEC-07).
 
 // The print macros panic on a broken pipe.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod certs;
-pub mod client;
 pub mod commands;
 mod confirm;
+pub mod connection;
 pub mod context;
 mod datetime;
 mod filter;
-pub mod health;
-pub mod model;
+mod hints;
 mod options;
 pub mod recover;
-pub mod selectors;
 pub mod view;
 mod watch;
 

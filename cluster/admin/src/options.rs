@@ -8,7 +8,7 @@ use leasehold_common::format::Output;
 use leasehold_config::{format_duration, parse_duration};
 use serde::Serialize;
 
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 use crate::filter::RowFilter;
 
 /// Each round costs the leader a read.

@@ -4,12 +4,8 @@
 //! time and negative for the past. Client-controlled data is hex or escaped, and Reconfigure keys are omitted
 //! (SEC-07).
 
-use std::net::Ipv6Addr;
-
-use leasehold_common::bytes::hex;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::format_millis;
-use leasehold_proto::v1;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
@@ -23,33 +19,12 @@ impl Serialize for JsonRecord {
     }
 }
 
-pub fn non_empty(text: &str) -> Option<String> {
-    (!text.is_empty()).then(|| text.to_owned())
-}
-
 pub(crate) fn finite_time(ms: u64) -> Option<u64> {
     (ms != u64::MAX).then_some(ms)
 }
 
-/// The words for a value of an enum, such as `link down`.
-pub(crate) fn label(variant: &impl Serialize) -> String {
-    serde_json::json!(variant).as_str().unwrap_or_default().replace('_', " ")
-}
-
 pub(crate) fn difference(at: u64, now: u64) -> i64 {
     i64::try_from(i128::from(at) - i128::from(now)).unwrap_or(i64::MAX)
-}
-
-pub fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
-    <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from)
-}
-
-pub fn prefix_text(prefix: &v1::Prefix) -> String {
-    match address(&prefix.address) {
-        Some(address) if prefix.length_bits == 128 => address.to_string(),
-        Some(address) => format!("{address}/{}", prefix.length_bits),
-        None => hex(&prefix.address),
-    }
 }
 
 /// The name of a state in RFC 8156.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use console::truncate_str;
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::output::{self, sanitize};
 use leasehold_config::format_duration;
 
-use crate::client::StoreAccess;
 use crate::commands::{Action, execute};
 use crate::options::GlobalOptions;
 

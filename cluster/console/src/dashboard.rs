@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use leasehold_admin::client::{AdminError, StoreAccess};
-use leasehold_admin::health::{self, Finding};
+use leasehold_client::health::{self, Finding};
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_proto::histogram::BUCKETS_US;
 use leasehold_proto::v1;
 

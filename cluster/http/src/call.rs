@@ -5,7 +5,7 @@ use axum::extract::Query;
 use axum::http::{Extensions, HeaderMap, Uri};
 use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

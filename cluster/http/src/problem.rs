@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use leasehold_admin::client::AdminError;
+use leasehold_client::AdminError;
 use leasehold_common::exit::{ExitKind, Failure};
 use serde::Serialize;
 use serde_json::{Value, json};

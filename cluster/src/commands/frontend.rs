@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use leasehold_admin::client::{StoreAccess, keep_renewed};
+use leasehold_client::{StoreAccess, keep_renewed};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::runtime;
 use leasehold_frontend::process::{FrontendConfig, FrontendProcess, LockFile, StartError};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser};
-use leasehold_admin::client::{AdminError, Contexts, StoreAccess, StoreArguments};
+use leasehold_admin::connection::StoreArguments;
+use leasehold_client::{AdminError, Contexts, StoreAccess};
 use leasehold_common::runtime;
 use leasehold_proto::v1;
 

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use leasehold_admin::health::Code;
+use leasehold_client::health::Code;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1::Warning;
 use leasehold_proto_grpc::process::unix_ms;

@@ -14,7 +14,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use leasehold_admin::client::{ProfileSource, StoreArguments};
+use leasehold_admin::connection::{ProfileSource, StoreArguments};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::{Output, json};
 use leasehold_common::{output, runtime};

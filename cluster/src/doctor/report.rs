@@ -1,7 +1,7 @@
 //! Collects and formats the results of the checks.
 
-use leasehold_admin::health;
-pub(super) use leasehold_admin::health::Check;
+use leasehold_client::health;
+pub(super) use leasehold_client::health::Check;
 use leasehold_common::output::brief;
 use serde::Serialize;
 

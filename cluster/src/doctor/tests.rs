@@ -26,7 +26,7 @@ fn source_text(path: &Path) -> String {
 
 #[test]
 fn advised_commands_are_complete() {
-    for path in ["src/doctor", "admin/src/health", "../store/src/service/admin/warnings.rs"] {
+    for path in ["src/doctor", "client/src/health", "../store/src/service/admin/warnings.rs"] {
         let text = source_text(&Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
         assert!(text.contains("`leasehold "), "{path}");
         for rest in text.split("`leasehold ").skip(1) {

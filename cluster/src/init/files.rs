@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use leasehold_admin::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
-use leasehold_admin::client::FirstStart;
+use leasehold_client::FirstStart;
 use leasehold_common::exit::Failure;
 use leasehold_config::address::is_loopback;
 use leasehold_proto::v1::StoreMember;

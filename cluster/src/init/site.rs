@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::Path;
 
-use leasehold_admin::client::Contexts;
+use leasehold_client::Contexts;
 use leasehold_config::PACKAGE_DIR;
 use leasehold_proto::types::Prefix;
 

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use leasehold_admin::client::FirstStart;
+use leasehold_client::FirstStart;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::v1;

@@ -9,8 +9,8 @@ mod machine;
 use std::net::Ipv6Addr;
 use std::path::Path;
 
-use leasehold_admin::client::Contexts;
-use leasehold_admin::commands::network::active_network;
+use leasehold_client::Contexts;
+use leasehold_client::network::active_network;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, progress, runtime};
 use leasehold_config::PACKAGE_DIR;

@@ -1,6 +1,6 @@
 //! A store node's health and metrics.
 
-use leasehold_admin::health::{Code, Severity, Snapshot, assess};
+use leasehold_client::health::{Code, Severity, Snapshot, assess};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::v1::{HookInfo, LookupInfo};

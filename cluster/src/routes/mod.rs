@@ -16,7 +16,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use clap::Args;
-use leasehold_admin::client::{StoreAccess, StoreArguments, keep_profile_renewed};
+use leasehold_admin::connection::StoreArguments;
+use leasehold_client::{StoreAccess, keep_profile_renewed};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::{output, runtime};

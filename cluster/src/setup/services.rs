@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::runtime;
 use leasehold_config::AdminProfile;

@@ -198,7 +198,7 @@ fn bash_completes_cluster_objects_and_files() {
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
     let (line, started) = ("leasehold admin -c admin.toml ranges --pool ", std::time::Instant::now());
     assert_eq!(expect_exit(0, leasehold(home, "completions bash --").args([line, line, ""])), "words\n");
-    assert!(started.elapsed() < leasehold_admin::client::CALL_TIMEOUT);
+    assert!(started.elapsed() < leasehold_client::CALL_TIMEOUT);
 }
 
 #[test]

@@ -29,7 +29,7 @@ use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::TlsFiles;
 use online::TOKENS_STAY_VALID;
 
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 
 pub use ca::{CertificateAuthority, IssuedCert};
 pub use error::CertsError;

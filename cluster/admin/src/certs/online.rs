@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::runtime;
 use leasehold_proto::v1;
@@ -12,7 +13,7 @@ use leasehold_proto_grpc::signer::SIGNER_FILE;
 use super::ca::CertificateAuthority;
 use super::files::replace;
 use super::rotate::{ReadinessArgs, Requirement, site_dirs};
-use crate::client::{StoreAccess, StoreArguments};
+use crate::connection::StoreArguments;
 
 pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String, Failure> {
     let ca = CertificateAuthority::open(dir)?;

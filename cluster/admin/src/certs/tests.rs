@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use clap::Parser;
+use leasehold_client::health::{Code, Snapshot, assess};
+use leasehold_proto_grpc::process::{CertificateHealth, unix_ms};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
 use leasehold_proto_grpc::tls::{
     ConnectionLimits, ExpectedServer, Material, Security, certificate_info, connector, endpoint, listen,
@@ -267,5 +269,24 @@ fn the_revocation_list_covers_renewals_by_the_signer() {
         assert_eq!(rejected(), [false; 3]);
         ca.revoke(&all[revoked].cert).unwrap();
         assert_eq!(rejected(), [true; 3]);
+    }
+}
+
+#[test]
+fn a_short_lived_certificate_is_healthy_until_its_renewal_is_overdue() {
+    let (dir, ca) = ca();
+    for (name, hours_left, codes) in
+        [("new", 12, &[][..]), ("due", 5, &[]), ("late", 3, &[Code::RenewalFailing])]
+    {
+        // Valid for twelve hours, and backdated by a day.
+        let until = (unix_ms() / 1000).cast_signed() + hours_left * 3600;
+        let validity = Validity { not_before_unix_secs: until - 36 * 3600, not_after_unix_secs: until };
+        let files = ca.issue_renewing(Role::Viewer, name, validity, dir.path()).unwrap().files;
+        let security = Security::open(files).unwrap();
+        let findings = assess(&Snapshot { profile: security.warnings(), ..Snapshot::default() });
+        // An empty snapshot has no leader.
+        let found = findings.iter().map(|finding| finding.code).filter(|code| *code != Code::NoLeader);
+        assert_eq!(found.collect::<Vec<_>>(), codes, "{name}");
+        assert_eq!(CertificateHealth::of(&security).unwrap().renews, codes.is_empty());
     }
 }

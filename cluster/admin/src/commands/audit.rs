@@ -1,5 +1,7 @@
 //! `leasehold audit`: who changed what, from where, and with which certificate or token.
 
+use leasehold_client::StoreAccess;
+use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{or_dash, table, text};
@@ -7,10 +9,8 @@ use leasehold_proto::v1;
 use leasehold_store_formats::history::format_timestamp;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::view::non_empty;
 
 /// The JSON form, whose field names are stable.
 #[derive(Serialize)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_proto::v1;
@@ -13,7 +14,6 @@ use leasehold_store_formats::history::format_timestamp;
 use prost::Message;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 use crate::view::JsonRecord;
 

@@ -1,11 +1,11 @@
 //! `leasehold status --check`: the cluster's health findings.
 
+use leasehold_client::StoreAccess;
+use leasehold_client::health::{self, Finding, Snapshot};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use serde_json::json;
 
-use crate::client::StoreAccess;
-use crate::health::{self, Finding, Snapshot};
 use crate::options::GlobalOptions;
 
 /// Returns the report or, if a finding needs action, prints it and fails.

@@ -1,14 +1,15 @@
 //! `leasehold conflicts`: lists lease conflicts.
 
+use leasehold_client::StoreAccess;
+use leasehold_client::view::prefix_text;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
 use leasehold_proto::v1;
 use leasehold_store_formats::wall_clock::WallClock;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::view::{JsonRecord, ago, finite_time, prefix_text};
+use crate::view::{JsonRecord, ago, finite_time};
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64) -> Result<String, Failure> {
     let request = v1::ListConflictsRequest { stale: global.stale, after };

@@ -1,15 +1,15 @@
 //! `leasehold events`: lists cluster events.
 
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{table, text};
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
 use leasehold_store_formats::history::format_timestamp;
 
-use crate::client::StoreAccess;
 use crate::datetime;
+use crate::hints::hint_if;
 use crate::options::GlobalOptions;
-use crate::selectors::hint_if;
 use crate::view::{JsonRecord, ago};
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64) -> Result<String, Failure> {

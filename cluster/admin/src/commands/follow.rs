@@ -6,6 +6,9 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use clap::Subcommand;
+use leasehold_client::selectors::parse_duid;
+use leasehold_client::view::{non_empty, prefix_text};
+use leasehold_client::{AdminError, Chunk, StoreAccess, Watcher};
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::{self, sanitize};
@@ -22,11 +25,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{events, pools};
-use crate::client::{AdminError, Chunk, StoreAccess, Watcher};
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::selectors::parse_duid;
-use crate::view::{JsonRecord, non_empty, prefix_text};
+use crate::view::JsonRecord;
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 

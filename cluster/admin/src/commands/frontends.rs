@@ -1,13 +1,13 @@
 //! `leasehold frontends`: lists frontends and their sessions.
 
+use leasehold_client::StoreAccess;
+use leasehold_client::model::{Frontend, FrontendState};
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde_json::{Value, json};
 
-use crate::client::StoreAccess;
-use crate::model::{Frontend, FrontendState};
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {

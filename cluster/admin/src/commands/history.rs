@@ -3,6 +3,8 @@
 use std::net::Ipv6Addr;
 
 use clap::{ArgGroup, Args};
+use leasehold_client::StoreAccess;
+use leasehold_client::selectors::{LinkLayer, parse_duid, parse_lease, parse_mac};
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
@@ -15,10 +17,9 @@ use leasehold_store_formats::lease::{ClientLease, mac_text};
 use leasehold_store_formats::search::Identifiers;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::datetime;
+use crate::hints::duid_hint;
 use crate::options::GlobalOptions;
-use crate::selectors::{LinkLayer, duid_hint, parse_duid, parse_lease, parse_mac};
 
 /// Shorter gaps are not reported, because a follower always lags slightly.
 const GAP_MIN_MS: u64 = 500;

@@ -1,6 +1,8 @@
 //! `leasehold hooks`: lists and removes lease hooks.
 
 use clap::{Args, Subcommand};
+use leasehold_client::StoreAccess;
+use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{or_dash, table, text};
@@ -8,9 +10,7 @@ use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::view::non_empty;
 
 #[derive(Args, Debug)]
 pub(crate) struct HooksCommand {

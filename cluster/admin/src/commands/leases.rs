@@ -1,6 +1,8 @@
 //! `leasehold leases`. JSON and YAML are printed page by page, to bound memory use.
 
 use clap::{Args, ValueEnum};
+use leasehold_client::StoreAccess;
+use leasehold_client::selectors::{LinkLayer, parse_duid, parse_mac};
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
@@ -9,9 +11,8 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 
 use super::lease::view::{self, LeaseRow};
-use crate::client::StoreAccess;
+use crate::hints::{duid_hint, hint_if};
 use crate::options::GlobalOptions;
-use crate::selectors::{LinkLayer, duid_hint, hint_if, parse_duid, parse_mac};
 
 #[derive(Args, Debug)]
 pub(crate) struct LeaseFilter {

@@ -1,27 +1,13 @@
 //! `leasehold links`: lists the links with their usage and state.
 
-use std::collections::BTreeMap;
-
+use leasehold_client::StoreAccess;
+use leasehold_client::links::fetch;
+use leasehold_client::model::Link;
+use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
-use leasehold_proto::v1;
 
-use super::network::fetch_version;
-use crate::client::{AdminError, StoreAccess};
-use crate::health::Snapshot;
-use crate::model::Link;
 use crate::options::GlobalOptions;
-use crate::view::label;
-
-/// All links, by name.
-pub async fn fetch(access: &StoreAccess, stale: bool) -> Result<BTreeMap<String, Link>, AdminError> {
-    let network = match fetch_version(access, 0, stale).await {
-        Err(AdminError::NotFound { .. }) => v1::Network::default(),
-        network => network?,
-    };
-    let cluster = Snapshot::fetch(access, stale).await?;
-    Ok(Link::all(&network, &cluster.status, &cluster.frontends, &cluster.pools))
-}
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
     let mut links = global.filter.apply(fetch(access, global.stale).await?.into_values())?;

@@ -1,6 +1,8 @@
 //! `leasehold lookups`: lists the lookups, and refreshes or forgets one client's answer.
 
 use clap::{Args, Subcommand};
+use leasehold_client::StoreAccess;
+use leasehold_client::view::non_empty;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
@@ -8,9 +10,7 @@ use leasehold_common::table::{or_dash, table, text};
 use leasehold_proto::v1::{self, LookupOutcome};
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::view::non_empty;
 
 #[derive(Args, Debug)]
 pub(crate) struct LookupsCommand {

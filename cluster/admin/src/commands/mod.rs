@@ -34,11 +34,12 @@ pub mod trace;
 use std::net::Ipv6Addr;
 
 use clap::Subcommand;
+use leasehold_client::StoreAccess;
+use leasehold_client::selectors::parse_lease;
 use leasehold_common::exit::Failure;
 
-use crate::client::StoreAccess;
+use crate::hints::hint_if;
 use crate::options::{CommandKind, GlobalOptions};
-use crate::selectors::{hint_if, parse_lease};
 use frontend::FrontendAction;
 use lease::{LeaseAction, quarantine};
 use leases::LeaseFilter;

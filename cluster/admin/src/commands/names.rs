@@ -3,6 +3,7 @@
 use std::net::Ipv6Addr;
 
 use clap::{Args, Subcommand};
+use leasehold_client::StoreAccess;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::output::{self, sanitize};
@@ -12,7 +13,6 @@ use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::NAMES_PER_BATCH;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 
 #[derive(Args, Debug)]

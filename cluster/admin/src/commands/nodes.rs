@@ -4,20 +4,21 @@
 //! complete, even across an election.
 
 use clap::Subcommand;
+use leasehold_client::model::Node;
+use leasehold_client::{AdminError, Poller, StoreAccess, retry_during_election};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
 use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::StoreChannel;
 use leasehold_proto_grpc::services::members_client::MembersClient;
 use serde::Serialize;
 use tonic::{Response, Status};
 
-use crate::client::{AdminError, Poller, StoreAccess, StoreChannel, retry_during_election};
 use crate::confirm;
-use crate::model::Node;
+use crate::hints::hint_if;
 use crate::options::GlobalOptions;
-use crate::selectors::hint_if;
 use crate::view::done_label;
 
 #[derive(Debug, Subcommand)]

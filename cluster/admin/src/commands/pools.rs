@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_client::StoreAccess;
+use leasehold_client::model::{self, Pool};
+use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{brief_text, dash_if_empty, or_dash, short_count, table};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
-use crate::model::{self, Pool};
 use crate::options::GlobalOptions;
-use crate::view::{difference, finite_time, non_empty, state_name};
+use crate::view::{difference, finite_time, state_name};
 
 /// One generation of a pool, with the state of its ranges.
 #[derive(Debug, Serialize)]

@@ -1,12 +1,13 @@
 //! `leasehold ranges`: lists ranges and the frontends that own them.
 
+use leasehold_client::StoreAccess;
+use leasehold_client::view::{address, non_empty};
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::v1;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::view::{JsonRecord, address, non_empty};
+use crate::view::JsonRecord;
 
 pub(super) async fn run(
     global: &GlobalOptions,

@@ -3,15 +3,15 @@
 //! The store counts the eligible clients, and the frontends send the messages.
 
 use clap::{Args, ValueEnum};
+use leasehold_client::StoreAccess;
+use leasehold_client::selectors::parse_duid;
 use leasehold_common::exit::Failure;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::selectors::parse_duid;
 
 /// Whom, and for what.
 #[derive(Args, Debug)]

@@ -1,9 +1,9 @@
 //! `leasehold registrations`: addresses that clients chose themselves and registered (RFC 9686).
 
-use std::net::Ipv6Addr;
-
 use clap::Args;
-use leasehold_common::bytes::hex;
+use leasehold_client::registration::RegistrationView;
+use leasehold_client::selectors::parse_duid;
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::progress::Counter;
 use leasehold_common::table::{or_dash, table, text};
@@ -11,11 +11,9 @@ use leasehold_proto::time::format_millis;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_store_formats::wall_clock::WallClock;
-use serde::Serialize;
 
-use crate::client::{AdminError, StoreAccess};
+use crate::hints::{duid_hint, hint_if};
 use crate::options::GlobalOptions;
-use crate::selectors::{duid_hint, hint_if, parse_duid};
 
 #[derive(Args, Debug)]
 pub(crate) struct RegistrationFilter {
@@ -25,44 +23,6 @@ pub(crate) struct RegistrationFilter {
     /// Show only registrations on this link.
     #[arg(long)]
     pub(crate) link: Option<String>,
-}
-
-/// One registration: the JSON form, whose field names are stable. Times in milliseconds are cluster time.
-#[derive(Debug, Serialize)]
-pub struct RegistrationView {
-    pub address: Option<Ipv6Addr>,
-    pub link: String,
-    pub duid: String,
-    cluster_time_ms: u64,
-    since_ms: u64,
-    valid_until_ms: u64,
-    valid_for_ms: u64,
-    pub frontend: Option<String>,
-    epoch: u64,
-    version: u64,
-    pub since: Option<String>,
-    pub valid_until: Option<String>,
-}
-
-impl RegistrationView {
-    pub fn new(info: &v1::RegistrationInfo, now_ms: u64, clock: &WallClock) -> Self {
-        let registration = info.registration.clone().unwrap_or_default();
-        let bytes: Option<[u8; 16]> = registration.address.try_into().ok();
-        Self {
-            address: bytes.map(Ipv6Addr::from),
-            link: info.link_name.clone(),
-            duid: hex(&registration.duid),
-            cluster_time_ms: now_ms,
-            since_ms: registration.since_ms,
-            valid_until_ms: registration.valid_until_ms,
-            valid_for_ms: registration.valid_until_ms.saturating_sub(now_ms),
-            frontend: (!info.frontend.is_empty()).then(|| info.frontend.clone()),
-            epoch: registration.epoch,
-            version: registration.version,
-            since: clock.text(registration.since_ms),
-            valid_until: clock.text(registration.valid_until_ms),
-        }
-    }
 }
 
 /// Fetches all pages of matching registrations.

@@ -1,12 +1,12 @@
 //! `leasehold samples`: the traffic and pool usage of the last day.
 
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};
 use leasehold_proto::v1;
 use leasehold_store_formats::history::format_timestamp;
 use serde_json::{Value, json};
 
-use crate::client::StoreAccess;
 use crate::datetime;
 use crate::options::GlobalOptions;
 

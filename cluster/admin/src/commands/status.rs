@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use comfy_table::{Table, presets};
+use leasehold_client::StoreAccess;
+use leasehold_client::health::{self, Finding, Snapshot};
+use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::table::{or_dash, table, text, yes_no};
@@ -14,10 +17,8 @@ use serde::Serialize;
 
 use super::hooks::{self, HookView};
 use super::lookups::{self, LookupView};
-use crate::client::StoreAccess;
-use crate::health::{self, Finding, Snapshot};
 use crate::options::GlobalOptions;
-use crate::view::{ago, non_empty, state_name};
+use crate::view::{ago, state_name};
 
 const HELD_POOLS_SHOWN: usize = 10;
 

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use leasehold_client::StoreAccess;
+use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text};
@@ -14,10 +16,8 @@ use leasehold_proto_grpc::token::{Token, api_token_hash, id_of};
 use leasehold_store_formats::history::format_timestamp;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::view::non_empty;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenAction {

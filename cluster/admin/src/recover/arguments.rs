@@ -6,7 +6,7 @@ use clap::Args;
 use leasehold_common::format::Output;
 use leasehold_store_core::recovery::Options;
 
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 
 /// Arguments of `leasehold recover`.
 #[derive(Args, Debug)]

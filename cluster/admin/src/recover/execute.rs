@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use leasehold_client::{Poller, StoreAccess, retry_during_election};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_common::progress::with_spinner;
@@ -13,7 +14,6 @@ use leasehold_store_formats::export::Export;
 use tonic::{Code, Status};
 
 use super::survey::client;
-use crate::client::{Poller, StoreAccess, retry_during_election};
 
 const PIECE_BYTES: usize = 256 << 10;
 /// The handover continues after this time, but the command stops waiting for it.

@@ -9,13 +9,13 @@ mod report;
 mod sources;
 mod survey;
 
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::progress::with_spinner;
 use leasehold_common::{output, runtime};
 use leasehold_store_core::recovery::{Options, Plan, Refusal, diagnose, plan_restore};
 
-use crate::client::StoreAccess;
 use crate::commands::backup::merge_history;
 use crate::commands::status::StatusView;
 use crate::confirm;

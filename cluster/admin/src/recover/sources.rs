@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_proto::types::ClusterId;
@@ -14,7 +15,6 @@ use leasehold_store_formats::export::{self, Export};
 use tonic::{Code, Status};
 
 use super::survey::client;
-use crate::client::StoreAccess;
 
 /// Brings the ages up to date, so that they can be compared with a cluster time that was read later.
 pub(super) fn update_ages(sources: &mut [Source]) {

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use leasehold_client::{AdminError, FailedAttempt, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::forward::StoreChannel;
 use leasehold_proto_grpc::services::recovery_client::RecoveryClient;
 use leasehold_proto_grpc::tls::channel;
 use leasehold_store_core::recovery::{Node, Survey};
-
-use crate::client::{AdminError, FailedAttempt, StoreAccess, StoreChannel};
 
 /// Frontends contact a node within two seconds of its start or election.
 const QUIET_PERIOD: Duration = Duration::from_secs(4);

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use clap::Parser;
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::admin_server::AdminServer;
@@ -16,7 +17,6 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
 use crate::AdminCommand;
-use crate::client::{AdminError, StoreAccess};
 use crate::commands::lease::{LeaseAction, view};
 use crate::commands::{Action, execute, trace};
 use fake_store::{Node, info, serve};

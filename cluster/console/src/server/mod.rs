@@ -8,7 +8,7 @@ mod browser;
 use std::net::Ipv4Addr;
 
 use clap::Args;
-use leasehold_admin::client::StoreArguments;
+use leasehold_admin::connection::StoreArguments;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
 use leasehold_common::{output, runtime};

@@ -9,7 +9,8 @@ use std::io::{self, BufWriter, IsTerminal, Read, Write};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold_admin::client::{StoreAccess, StoreArguments};
+use leasehold_admin::connection::StoreArguments;
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::Failure;
 use leasehold_common::{output, runtime};
 use ratatui::Terminal;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use leasehold_admin::model::{FrontendState, count, in_use};
+use leasehold_client::model::{FrontendState, count, in_use};
 use leasehold_common::table::short_count;
 use leasehold_proto::event::event_label;
 use leasehold_proto::time::format_millis;

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use axum::http::uri::PathAndQuery;
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor};

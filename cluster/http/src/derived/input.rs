@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use leasehold_admin::selectors::{parse_duid, parse_mac};
+use leasehold_client::selectors::{parse_duid, parse_mac};
 use leasehold_proto::types::{Prefix, did_you_mean, parse_hex};
 use prost_reflect::{DynamicMessage, Kind, Value as Proto};
 use serde_json::Value;

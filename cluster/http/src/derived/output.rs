@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use leasehold_admin::view::{address, prefix_text};
+use leasehold_client::view::{address, prefix_text};
 use leasehold_common::bytes::hex;
 use leasehold_proto::event::event_label;
 use leasehold_store_formats::history::{format_timestamp, text_or_hex};

@@ -1,6 +1,6 @@
 //! Adds the model's resources to the messages that carry them.
 
-use leasehold_admin::model::{Frontend, Node, Pool};
+use leasehold_client::model::{Frontend, Node, Pool};
 use leasehold_proto::v1;
 use leasehold_store_formats::lease::ClientLease;
 use prost::Message;

@@ -9,7 +9,7 @@ use axum::http::header;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::{FutureExt, SinkExt, Stream, StreamExt, TryStreamExt, stream};
-use leasehold_admin::commands::trace::{Line, each_line, text};
+use leasehold_client::trace::{Line, each_line, text};
 use leasehold_common::exit::Failure;
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;

@@ -1,7 +1,7 @@
 //! Reads one pool, frontend or store node, in the form that its derived list has.
 
 use axum::Json;
-use leasehold_admin::model::merge_pools;
+use leasehold_client::model::merge_pools;
 use leasehold_proto::v1;
 
 use crate::call::{Call, Stale};

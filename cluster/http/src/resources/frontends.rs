@@ -1,7 +1,7 @@
 //! Adds and retires frontends. The other actions are single RPCs, so their routes are derived.
 
 use axum::Json;
-use leasehold_admin::commands::frontend::membership;
+use leasehold_client::membership;
 use leasehold_proto::types::FrontendId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

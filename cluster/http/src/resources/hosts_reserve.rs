@@ -2,8 +2,8 @@
 
 use axum::Json;
 use axum::response::IntoResponse;
-use leasehold_admin::commands::lease;
-use leasehold_admin::model::HostReservation;
+use leasehold_client::lease;
+use leasehold_client::model::HostReservation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -5,9 +5,9 @@ use std::net::Ipv6Addr;
 use axum::Json;
 use axum::response::IntoResponse;
 use futures::stream;
-use leasehold_admin::commands::hosts::spreadsheet_cell;
-use leasehold_admin::commands::lease::{QuarantineAction, parse_quarantine_ms, parse_with_length};
-use leasehold_admin::selectors::{parse_duid, parse_mac};
+use leasehold_client::hosts::spreadsheet_cell;
+use leasehold_client::lease::{self, parse_quarantine_ms};
+use leasehold_client::selectors::{parse_duid, parse_mac, parse_with_length};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use leasehold_store_formats::lease::ClientLease;
@@ -287,16 +287,15 @@ async fn get(call: Call) -> Result<Json<ClientLease>, Problem> {
     Ok(Json(ClientLease::from(&find(&call, call.query::<Stale>()?.stale).await?)))
 }
 
-async fn act(
-    call: &Call,
-    action: impl FnOnce(Ipv6Addr) -> QuarantineAction,
-) -> Result<Json<ClientLease>, Problem> {
+/// The address in the path, provided that it still belongs to the expected client.
+async fn checked_address(call: &Call) -> Result<Ipv6Addr, Problem> {
     check_client(call).await?;
-    Ok(Json(ClientLease::from(&action(target(call)?.0).send(&call.access).await?)))
+    Ok(target(call)?.0)
 }
 
 async fn end(call: Call) -> Result<Json<ClientLease>, Problem> {
-    act(&call, |address| QuarantineAction::End { address }).await
+    let address = checked_address(&call).await?;
+    Ok(Json(ClientLease::from(&lease::end(&call.access, address).await?)))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -308,11 +307,13 @@ struct QuarantineQuery {
 
 async fn quarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
     let for_ms = parameter("for", call.query::<QuarantineQuery>()?.duration, parse_quarantine_ms)?;
-    act(&call, |address| QuarantineAction::Quarantine { address, for_ms }).await
+    let address = checked_address(&call).await?;
+    Ok(Json(ClientLease::from(&lease::quarantine(&call.access, address, for_ms).await?)))
 }
 
 async fn unquarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
-    act(&call, |address| QuarantineAction::Unquarantine { address }).await
+    let address = checked_address(&call).await?;
+    Ok(Json(ClientLease::from(&lease::unquarantine(&call.access, address).await?)))
 }
 
 #[derive(Deserialize, JsonSchema)]

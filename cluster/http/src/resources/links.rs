@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use axum::Json;
 use axum::response::IntoResponse;
-use leasehold_admin::commands::links;
-use leasehold_admin::model::Link;
+use leasehold_client::links;
+use leasehold_client::model::Link;
 use leasehold_config::parser::check_upload_size;
 use leasehold_config::{edit_link, written_link};
 use schemars::{JsonSchema, Schema, SchemaGenerator};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use leasehold_admin::client::StoreAccess;
-use leasehold_admin::commands::network::{
+use leasehold_client::StoreAccess;
+use leasehold_client::network::{
     active_network, as_file, fetch_version, require_valid, source_files, stored_source,
 };
 use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};

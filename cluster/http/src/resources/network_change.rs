@@ -3,8 +3,8 @@
 
 use axum::Json;
 use axum::http::{HeaderName, StatusCode, header};
-use leasehold_admin::client::StoreAccess;
-use leasehold_admin::commands::network::{
+use leasehold_client::StoreAccess;
+use leasehold_client::network::{
     Plan, active_network, as_text, fetch_version, keep_joined, stored_source, view,
 };
 use leasehold_common::exit::Failure;

@@ -3,9 +3,9 @@
 use std::net::Ipv6Addr;
 
 use axum::Json;
-use leasehold_admin::commands::find;
-use leasehold_admin::commands::registrations::RegistrationView;
-use leasehold_admin::model::HostReservation;
+use leasehold_client::find;
+use leasehold_client::model::HostReservation;
+use leasehold_client::registration::RegistrationView;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::history::{ClientView, format_timestamp};

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use leasehold_admin::client::AdminError;
+use leasehold_client::AdminError;
 use send_wrapper::SendWrapper;
 
 use crate::problem::Problem;

@@ -1,7 +1,7 @@
 //! The state of the cluster, with the health model's findings.
 
 use axum::Json;
-use leasehold_admin::health::{self, Finding, Snapshot};
+use leasehold_client::health::{self, Finding, Snapshot};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use schemars::JsonSchema;

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, StatusCode};
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use leasehold_proto_grpc::forward::{Authenticate, Credential, Forwarded};
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::tls::CertificateDer;

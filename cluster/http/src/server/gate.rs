@@ -11,7 +11,7 @@ use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::http::{HeaderValue, Method, StatusCode, Version};
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use tower::ServiceExt;
 
 use super::browser::{self, Files};

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto_grpc::forward::Authenticate;
 use leasehold_proto_grpc::tls::{Https, HttpsFiles, Security};

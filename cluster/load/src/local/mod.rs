@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold_admin::client::StoreAccess;
+use leasehold_client::StoreAccess;
 use leasehold_config::AdminProfile;
 
 pub use layout::{Layout, LayoutError, Options, free_address};

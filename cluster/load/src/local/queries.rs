@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_config::NetworkConfig;
 use leasehold_proto::v1;
 

@@ -11,8 +11,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use leasehold_admin::client::{StoreAccess, StoreArguments};
-use leasehold_admin::commands::hosts;
+use leasehold_admin::connection::StoreArguments;
+use leasehold_client::{StoreAccess, hosts};
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, runtime};

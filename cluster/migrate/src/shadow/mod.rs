@@ -23,7 +23,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
-use leasehold_admin::commands::hosts::read_hosts;
+use leasehold_client::hosts::read_hosts;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;

@@ -8,8 +8,8 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-use leasehold_admin::client::StoreAccess;
-use leasehold_admin::health::{self, CLOCK_SKEW_MAX_MS, Code, Snapshot};
+use leasehold_client::StoreAccess;
+use leasehold_client::health::{self, CLOCK_SKEW_MAX_MS, Code, Snapshot};
 use leasehold_common::exit::Failure;
 use leasehold_proto::time::format_millis;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use leasehold_admin::client::{AdminError, StoreAccess};
-use leasehold_admin::health::Snapshot;
+use leasehold_client::health::Snapshot;
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;

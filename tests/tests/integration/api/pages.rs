@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold_admin::client::AdminError;
+use leasehold_client::AdminError;
 use leasehold_load::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{binary, start_serving};

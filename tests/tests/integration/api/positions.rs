@@ -1,6 +1,6 @@
 //! Positions from one cluster are not valid in another, even with the same incarnation.
 
-use leasehold_admin::client::{AdminError, Chunk, FailedAttempt, Watcher};
+use leasehold_client::{AdminError, Chunk, FailedAttempt, Watcher};
 use leasehold_load::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_proto::v1::watch_leases_request::From;

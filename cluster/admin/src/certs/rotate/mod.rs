@@ -24,7 +24,7 @@ use super::error::CertsError;
 use super::files::CA_FILE;
 use super::revocation::valid_certs;
 use super::validity::{DEFAULT_DAYS, Validity};
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 use ca_dir::{CaDir, Stage};
 pub(super) use credentials::site_dirs;
 use credentials::{CertStatus, Credential};

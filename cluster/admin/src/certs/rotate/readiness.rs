@@ -10,7 +10,7 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::process_info;
 
-use crate::client::StoreArguments;
+use crate::connection::StoreArguments;
 
 /// Processes reload their files and report to the leader once a second.
 const TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,14 +1,14 @@
 //! `leasehold frontend`: adds, drains, retires or removes a frontend, or declares it down.
 
-pub mod membership;
+mod retire;
 
 use clap::Subcommand;
+use leasehold_client::{StoreAccess, membership};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::v1;
 use serde::Serialize;
 
-use crate::client::StoreAccess;
 use crate::confirm;
 use crate::options::GlobalOptions;
 use crate::view::done_label;
@@ -126,7 +126,7 @@ pub(super) async fn run(
             Vec::new(),
         ),
         FrontendAction::Retire { frontend, yes } => {
-            (frontend, membership::retire(access, frontend, *yes).await?, Vec::new())
+            (frontend, retire::retire(access, frontend, *yes).await?, Vec::new())
         }
         FrontendAction::Remove { frontend, .. } => {
             let request = v1::RemoveFrontendRequest { frontend: frontend.clone() };

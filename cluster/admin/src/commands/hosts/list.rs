@@ -3,8 +3,13 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use leasehold_client::StoreAccess;
+use leasehold_client::hosts::waits::{self, WaitView};
+use leasehold_client::hosts::{cells, for_each, notation, titles};
+use leasehold_client::model::{HostReservation, source_of};
+use leasehold_client::selectors::{LinkLayer, parse_mac};
+use leasehold_client::view::{label, non_empty};
 use leasehold_common::exit::Failure;
-use leasehold_common::progress::Counter;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
 use leasehold_config::host_cell;
 use leasehold_proto::types::Prefix;
@@ -14,14 +19,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::columns::COLUMNS;
-use super::csv_file::{self, notation};
-use super::waits::{self, WaitView};
-use crate::client::{AdminError, StoreAccess};
-use crate::model::{HostReservation, source_of};
 use crate::options::GlobalOptions;
-use crate::selectors::{LinkLayer, parse_mac};
-use crate::view::{label, non_empty};
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct Filter {
@@ -60,7 +58,7 @@ impl Serialize for HostRow {
         let link_layers = Vec::from_iter(self.0.macs.iter().map(|mac| mac.strip_prefix("1/").unwrap_or(mac)));
         let resource = json!(self.0);
         let mut map = serializer.serialize_map(None)?;
-        for key in COLUMNS.iter().map(|(key, _)| *key).chain(["resolved", "source", "inventory", "state"]) {
+        for key in titles().into_iter().chain(["resolved", "source", "inventory", "state"]) {
             if key == "link_layer" {
                 map.serialize_entry("link_layers", &link_layers)?;
                 map.serialize_entry(key, &link_layers.first())?;
@@ -70,28 +68,6 @@ impl Serialize for HostRow {
         }
         map.serialize_entry("resource", &self.0)?;
         map.end()
-    }
-}
-
-/// Calls `visit` for each host until it returns false.
-pub async fn for_each(
-    access: &StoreAccess,
-    mut request: v1::ListHostsRequest,
-    mut visit: impl FnMut(v1::HostInfo) -> bool,
-) -> Result<(), AdminError> {
-    let (counter, mut read) = (Counter::new("hosts read"), 0);
-    loop {
-        let chunk = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
-        read += chunk.hosts.len() as u64;
-        if access.is_interactive() {
-            counter.set(read);
-        }
-        if !chunk.hosts.into_iter().filter(|info| request.selects(info)).all(&mut visit)
-            || chunk.next.is_none()
-        {
-            return Ok(());
-        }
-        request.from = chunk.next;
     }
 }
 
@@ -196,12 +172,12 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
 pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, Failure> {
     let notation = notation(access, stale).await?;
     let mut out = csv::Writer::from_writer(Vec::new());
-    let mut written = out.write_record(csv_file::titles());
+    let mut written = out.write_record(titles());
     let visit = |info: v1::HostInfo| {
         if source_of(&info) == "store"
             && let Some(host) = info.host
         {
-            written = out.write_record(csv_file::cells(&notation, host));
+            written = out.write_record(cells(&notation, host));
         }
         written.is_ok()
     };

@@ -1,48 +1,22 @@
 //! `leasehold hosts`: manages the host reservations kept in the store, outside the network file
 //! (docs/guides/reservations.md).
-//!
-//! An imported file passes through `records` or `json`, then `columns`, `row` and `merge`, driven by `csv_file`.
 
 pub(super) mod change;
-mod columns;
-mod csv_file;
 mod import;
-mod infoblox;
-mod json;
 mod list;
-mod merge;
-mod names;
-mod preview;
-mod records;
-mod row;
-mod sync;
-mod unique_names;
-mod units;
-pub mod waits;
-mod warnings;
-
-#[cfg(test)]
-mod tests;
 
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
+use leasehold_client::StoreAccess;
+use leasehold_client::hosts::{SyncOptions, notation};
 use leasehold_common::exit::Failure;
 use leasehold_config::{HostNotation, IDENTIFIER_KEYS};
 use leasehold_proto::v1;
 
-use crate::client::StoreAccess;
 use crate::confirm::LeaseLoss;
 use crate::options::{CommandKind, GlobalOptions};
-pub use change::{Refusal, host_warnings};
-pub use csv_file::{cells, notation, read_hosts, spreadsheet_cell, titles};
-pub use import::{ImportOptions, ImportReport, import};
-pub use json::set_value;
-pub use list::for_each;
 pub(super) use list::{HostRow, format_hosts};
-pub use names::derived as derived_name;
-pub use preview::Difference;
-pub use sync::SyncOptions;
 
 /// Without a subcommand, hosts are listed.
 #[derive(Args, Debug)]

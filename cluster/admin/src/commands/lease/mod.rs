@@ -1,21 +1,20 @@
 //! `leasehold lease`: shows, reserves, frees or quarantines one lease.
 
 pub(super) mod quarantine;
-mod reserve;
 pub(crate) mod view;
 
 use std::net::Ipv6Addr;
 
 use clap::Subcommand;
+use leasehold_client::StoreAccess;
+use leasehold_client::lease::reserve;
+use leasehold_client::selectors::{parse_lease, parse_with_length};
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
 
-use crate::client::StoreAccess;
 use crate::confirm;
 use crate::options::GlobalOptions;
-use crate::selectors::parse_lease;
-pub use quarantine::{QuarantineAction, parse_quarantine_ms};
-pub use reserve::reserve;
+use quarantine::QuarantineAction;
 use view::LeaseRow;
 
 #[derive(Debug, Subcommand)]
@@ -48,12 +47,6 @@ pub(crate) enum LeaseAction {
         #[arg(long)]
         i_made_sure: bool,
     },
-}
-
-/// Parses an address with an optional prefix length (0 if absent).
-pub fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
-    let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
-    Ok((parse_lease(text)?, length.unwrap_or(0)))
 }
 
 pub(super) async fn show(

@@ -3,17 +3,16 @@
 use std::net::Ipv6Addr;
 
 use clap::Subcommand;
+use leasehold_client::StoreAccess;
+use leasehold_client::lease::{end, parse_quarantine_ms, quarantine, unquarantine};
+use leasehold_client::selectors::parse_lease;
 use leasehold_common::exit::Failure;
-use leasehold_config::parse_duration;
-use leasehold_proto::v1;
 
 use super::view;
-use crate::client::{AdminError, StoreAccess};
 use crate::options::GlobalOptions;
-use crate::selectors::parse_lease;
 
 #[derive(Debug, Subcommand)]
-pub enum QuarantineAction {
+pub(crate) enum QuarantineAction {
     /// End a lease.
     ///
     /// The client is assigned a different lease at its next Renew. The address is not reassigned until the
@@ -42,48 +41,15 @@ pub enum QuarantineAction {
     },
 }
 
-pub fn parse_quarantine_ms(text: &str) -> Result<u64, String> {
-    if text == "ever" {
-        return Ok(u64::MAX);
-    }
-    match u64::try_from(parse_duration(text)?.as_millis()) {
-        Ok(0) => {
-            Err("the duration must be greater than 0; to end a lease without quarantine, use `lease end`"
-                .to_owned())
-        }
-        millis => Ok(millis.unwrap_or(u64::MAX)),
-    }
-}
-
-impl QuarantineAction {
-    pub async fn send(&self, access: &StoreAccess) -> Result<v1::LeaseInfo, AdminError> {
-        let response = access.call(async |mut store| match *self {
-            QuarantineAction::End { address } => {
-                store.end_lease(v1::EndLeaseRequest { address: address.octets().to_vec() }).await
-            }
-            QuarantineAction::Quarantine { address, for_ms } => {
-                let request = v1::QuarantineLeaseRequest {
-                    address: address.octets().to_vec(),
-                    for_ms: for_ms.unwrap_or(0),
-                };
-                store.quarantine_lease(request).await
-            }
-            QuarantineAction::Unquarantine { address } => {
-                store
-                    .unquarantine_lease(v1::UnquarantineLeaseRequest { address: address.octets().to_vec() })
-                    .await
-            }
-        });
-        response.await
-    }
-}
-
 pub(crate) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
     action: &QuarantineAction,
 ) -> Result<String, Failure> {
-    global.render(&view::LeaseRow::new(&action.send(access).await?), |lease| {
-        view::format_details(lease, global.wide)
-    })
+    let info = match *action {
+        QuarantineAction::End { address } => end(access, address).await?,
+        QuarantineAction::Quarantine { address, for_ms } => quarantine(access, address, for_ms).await?,
+        QuarantineAction::Unquarantine { address } => unquarantine(access, address).await?,
+    };
+    global.render(&view::LeaseRow::new(&info), |lease| view::format_details(lease, global.wide))
 }

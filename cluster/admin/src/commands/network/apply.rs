@@ -1,15 +1,15 @@
 //! `network apply`: prints the changes, and asks for confirmation if they affect clients.
 
 use clap::Args;
+use leasehold_client::StoreAccess;
+use leasehold_client::network::Plan;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::NetworkConfig;
 use leasehold_config::parser::Checked;
 use leasehold_proto::v1;
 
-use super::plan::Plan;
 use super::view;
-use crate::client::StoreAccess;
 use crate::confirm::{self, LeaseLoss};
 use crate::options::GlobalOptions;
 

@@ -4,30 +4,24 @@
 //! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.
 
 mod apply;
-mod joined;
-mod only;
-mod plan;
 mod source;
-mod unserved;
-pub(super) mod versions;
-pub mod view;
+mod view;
 
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use leasehold_client::StoreAccess;
+use leasehold_client::network::{
+    as_file, config_error, fetch_version, keep_joined, require_valid, source_files, stored_source,
+};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::{NetworkConfig, compare, network_toml, network_view, resolve_against};
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 
-use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 use apply::{ApplyOptions, apply};
-pub use joined::keep as keep_joined;
-pub use plan::{Plan, active_network};
-pub use source::{source_files, stored as stored_source};
-pub use versions::{as_file, as_text, config_error, fetch_version, require_valid};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NetworkAction {
@@ -127,7 +121,7 @@ pub(super) async fn run(
         NetworkAction::Rollback { version, how } => {
             let file = as_file(&fetch_version(access, *version, false).await?)?;
             let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
-            apply(global, access, &file, source::stored(access, *version, false).await?, how, note).await
+            apply(global, access, &file, stored_source(access, *version, false).await?, how, note).await
         }
         NetworkAction::Show { version, source: true } => {
             source::show(global, access, version.unwrap_or(0)).await
@@ -155,8 +149,8 @@ pub(super) async fn run(
                 _ => {}
             }
             let notes = match are_files {
-                [true, false] => joined::keep(access, &mut old, Some(&new), stale).await?,
-                [false, true] => joined::keep(access, &mut new, Some(&old), stale).await?,
+                [true, false] => keep_joined(access, &mut old, Some(&new), stale).await?,
+                [false, true] => keep_joined(access, &mut new, Some(&old), stale).await?,
                 _ => Vec::new(),
             };
             for note in notes.iter() {

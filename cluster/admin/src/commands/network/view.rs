@@ -1,91 +1,15 @@
 //! Output of `leasehold network`: diffs, effects on leases, and the version history.
 
+use leasehold_client::hosts::waits;
+use leasehold_client::network::view::{AppliedView, effects};
+use leasehold_client::view::non_empty;
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
-use leasehold_config::Difference;
 use leasehold_proto::v1;
-use serde::Serialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::commands::hosts::waits::{self, WaitView};
-use crate::view::{JsonRecord, non_empty};
-
-/// The outcome of `network apply`.
-#[derive(Debug, Default, Serialize)]
-pub struct AppliedView {
-    pub version: u64,
-    pub(super) dry_run: bool,
-    /// The configuration was already active, so there is no new version.
-    pub(super) unchanged: bool,
-    pub(super) source_changed: bool,
-    /// Set if clients would lose their leases, or if that cannot be ruled out.
-    pub(super) takes_leases: bool,
-    /// The leases that end because hosts change, a line each.
-    pub(super) displaced: Vec<String>,
-    /// The warnings that the dry run did not return.
-    #[serde(skip)]
-    pub(super) late_warnings: Vec<String>,
-    /// Existing pools whose clients are affected.
-    pub(super) changes: Vec<PoolChangeView>,
-    /// The hosts whose suffixes resolve differently, a line each.
-    pub(super) renumbered: Vec<String>,
-    /// One line per change. `None` for the first configuration.
-    pub differences: Option<Vec<String>>,
-    pub(super) details: Vec<Difference>,
-    /// The relationships with leases that no running frontend would serve, a line each.
-    pub(super) unserved: Vec<String>,
-    /// The changes skipped because of `--only`.
-    pub(super) left_out: Vec<String>,
-    /// Pending reservation changes. `None` if no reservation changed or the query failed.
-    pub(super) waits: Option<Vec<WaitView>>,
-}
-
-/// What a new network configuration means for the leases of one pool.
-#[derive(Debug, Serialize)]
-pub(super) struct PoolChangeView {
-    pub(super) pool: String,
-    pub(super) leases: u64,
-    pub(super) run_out: u64,
-    pub(super) other_server: u64,
-    pub(super) by_class: u64,
-    pub(super) reserved: u64,
-}
-
-impl AppliedView {
-    /// Whether the configuration or its source text differs from the active one.
-    pub fn is_changed(&self) -> bool {
-        !self.unchanged || self.source_changed
-    }
-
-    /// The warnings and pending reservations that became known only by applying the change.
-    pub fn late_notes(&self) -> impl Iterator<Item = String> {
-        let waits = self.waits.as_deref().filter(|all| !all.is_empty());
-        self.late_warnings.iter().cloned().chain(waits.map(waits::summary))
-    }
-
-    pub(super) fn new(response: &v1::ApplyNetworkAnswer, dry_run: bool) -> Self {
-        let change = |change: &v1::PoolChange| PoolChangeView {
-            pool: change.pool.clone(),
-            leases: change.leases,
-            run_out: change.run_out,
-            other_server: change.other_server,
-            by_class: change.by_class,
-            reserved: change.reserved,
-        };
-        let changes = response.changes.iter().map(change).collect();
-        Self {
-            version: response.version,
-            dry_run,
-            changes,
-            renumbered: response.renumbered.clone(),
-            unchanged: response.unchanged,
-            source_changed: response.source_changed,
-            displaced: response.displaced.clone(),
-            ..Self::default()
-        }
-    }
-}
+use crate::view::JsonRecord;
 
 /// A version of the network that an operator applied.
 pub(super) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
@@ -141,11 +65,6 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     lines.into_iter().chain(effects(view)).chain(left_out)
 }
 
-/// Describes the effects on clients, one per line.
-pub fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
-    pool_changes(view).chain(view.renumbered.iter().chain(&view.displaced).chain(&view.unserved).cloned())
-}
-
 /// Formats a diff, truncated to `max` lines.
 pub(super) fn differences(lines: &[String], max: usize) -> String {
     match lines.len().checked_sub(max) {
@@ -172,37 +91,4 @@ pub(super) fn versions(versions: &[v1::NetworkVersionInfo]) -> String {
         ]);
     }
     text(&rows)
-}
-
-/// A line for each pool whose clients will notice the change.
-fn pool_changes(view: &AppliedView) -> impl Iterator<Item = String> {
-    view.changes.iter().map(|change| {
-        let run_out = format!(
-            "{} will expire because they match no pool on their link (clients get new leases on \
-             renewal, if available)",
-            change.run_out
-        );
-        let other_server = format!(
-            "{} will move to another logical server, which some clients will find only when they rebind",
-            change.other_server
-        );
-        let by_class = format!(
-            "up to {} will be withdrawn on renewal, where the client is not in the pool's classes and \
-             another pool can serve it",
-            change.by_class
-        );
-        let reserved = format!(
-            "{} overlap new host reservations (clients that do not match the reservation get new leases \
-             on renewal)",
-            change.reserved
-        );
-        let parts = [
-            (change.run_out, run_out),
-            (change.other_server, other_server),
-            (change.by_class, by_class),
-            (change.reserved, reserved),
-        ];
-        let parts: Vec<String> = parts.into_iter().filter(|part| part.0 > 0).map(|part| part.1).collect();
-        format!("pool {}: of {} leases, {}", change.pool, change.leases, parts.join("; "))
-    })
 }

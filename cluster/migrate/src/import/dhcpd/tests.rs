@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use leasehold_admin::commands::hosts::read_hosts;
+use leasehold_client::hosts::read_hosts;
 use leasehold_config::NetworkConfig;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressFinish};
-use leasehold_admin::client::{StoreAccess, StoreArguments};
-use leasehold_admin::selectors::parse_duid;
+use leasehold_admin::connection::StoreArguments;
+use leasehold_client::StoreAccess;
+use leasehold_client::selectors::parse_duid;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;

@@ -1,0 +1,36 @@
+//! `frontend retire`: asks for confirmation, then waits until the frontend can be removed.
+
+use leasehold_client::membership::{check_retirement, remove_if_drained, set_draining};
+use leasehold_client::{Poller, StoreAccess};
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
+
+use crate::confirm;
+
+/// Drains and removes a frontend, and returns the value for the `done` field.
+pub(super) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Result<&'static str, Failure> {
+    if !check_retirement(access, name).await? {
+        return Ok("was retired already");
+    }
+    let plan = format!(
+        "{name} will return its ranges, hand its clients over to its partners, and be removed from the \
+         network configuration."
+    );
+    confirm::plan(&plan, yes)?;
+    set_draining(access, name, true).await?;
+    let result = remove_when_drained(access, name).await.map_err(|failure| Failure {
+        message: format!("{failure}\n{name} is still drained; run this command again or undrain it"),
+        ..failure
+    });
+    result.map(|()| "retired")
+}
+
+async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Failure> {
+    let poller = Poller::start();
+    while let Some(reason) =
+        remove_if_drained(access, name, poller.election_timeout_elapsed(), &mut output::eprint).await?
+    {
+        poller.wait(&reason).await?;
+    }
+    Ok(())
+}

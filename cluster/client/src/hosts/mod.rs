@@ -1,0 +1,33 @@
+//! Lists, imports and exports the host reservations kept in the store, and reports the results of changes.
+//!
+//! An imported file passes through `records` or `json`, then `columns`, `row` and `merge`, driven by `csv_file`.
+
+mod change;
+mod columns;
+mod csv_file;
+mod import;
+mod infoblox;
+mod json;
+mod list;
+mod merge;
+mod names;
+mod preview;
+mod records;
+mod row;
+mod sync;
+mod unique_names;
+mod units;
+pub mod waits;
+mod warnings;
+
+#[cfg(test)]
+mod tests;
+
+pub use change::{Changes, Refusal, host_warnings};
+pub use csv_file::{cells, notation, read as read_file, read_hosts, spreadsheet_cell, titles};
+pub use import::{ImportOptions, ImportReport, file_error, import};
+pub use json::set_value;
+pub use list::for_each;
+pub(crate) use names::derived as derived_name;
+pub use preview::Difference;
+pub use sync::SyncOptions;

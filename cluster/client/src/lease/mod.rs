@@ -1,0 +1,7 @@
+//! Changes to a single lease.
+
+mod quarantine;
+mod reserve;
+
+pub use quarantine::{end, parse_quarantine_ms, quarantine, unquarantine};
+pub use reserve::reserve;

@@ -1,0 +1,110 @@
+//! Turns a lease into a host reservation.
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::HostNotation;
+use leasehold_proto::v1;
+use leasehold_proto::v1::search_result::Record;
+use leasehold_store_formats::lease::ClientLease;
+
+use crate::StoreAccess;
+use crate::find::search;
+use crate::hosts::derived_name;
+
+/// Returns the name of the host, and the store's response for it.
+pub async fn reserve(
+    access: &StoreAccess,
+    info: v1::LeaseInfo,
+    name: Option<String>,
+) -> Result<(String, v1::ChangeHostsAnswer), Failure> {
+    let (lease, record) = (ClientLease::from(&info), info.lease.unwrap_or_default());
+    if record.state() != v1::LeaseState::Active {
+        let message = format!("the lease of {} has ended; add a host reservation instead", lease.address);
+        return Err(Failure::new(ExitKind::Refused, message));
+    }
+    let duid = record.binding.unwrap_or_default().duid;
+    let new = v1::Host { link: lease.link.clone(), duid, ..Default::default() };
+    let expected = existing(access, &lease).await?;
+    let mut host = match expected.clone() {
+        Some(old) => old,
+        None => v1::Host { name: free_name(access, name.clone(), &lease, &new).await?, ..new },
+    };
+    let missing =
+        record.prefix.filter(|prefix| !host.fixed.contains(prefix) && !host.resolved.contains(prefix));
+    // A reservation for a port or for all links also serves other clients or links.
+    let is_shared = host.link.is_empty() || host.duid.is_empty() && host.link_layer.is_empty();
+    if missing.is_some() && is_shared || name.is_some_and(|name| name != host.name) {
+        let message = format!("the client matches host `{}`; edit that reservation instead", host.name);
+        return Err(Failure::new(ExitKind::Refused, message));
+    }
+    let Some(prefix) = missing else {
+        let unchanged = v1::HostResult { change: v1::HostChange::Unchanged.into(), ..Default::default() };
+        return Ok((host.name, v1::ChangeHostsAnswer { results: vec![unchanged], waiting: Vec::new() }));
+    };
+    host.fixed.push(prefix);
+    let request = v1::PutHostsRequest {
+        hosts: vec![host.clone()],
+        replace: false,
+        refuse_lease_loss: true,
+        expected,
+        keep_inventory: false,
+    };
+    Ok((host.name, access.call(async |mut store| store.put_hosts(request.clone()).await).await?))
+}
+
+/// The reservation that the client matches. A new one would override it, and so take away its addresses and options.
+async fn existing(access: &StoreAccess, lease: &ClientLease) -> Result<Option<v1::Host>, Failure> {
+    // In order of precedence.
+    let identifiers = [
+        ("duid", Some(&lease.duid)),
+        ("link_layer", lease.mac.as_ref()),
+        ("subscriber_id", lease.subscriber_id.as_ref()),
+        ("remote_id", lease.remote_id.as_ref()),
+        ("interface_id", lease.interface_id.as_ref()),
+    ];
+    let (mut client, mut notation, mut found) = (v1::Host::default(), HostNotation::new(&[]), Vec::new());
+    for (key, text) in identifiers {
+        // No reservation can have a value that is invalid or this long.
+        let Some(text) =
+            text.filter(|text| text.len() < 1000 && notation.set(&mut client, key, text).is_ok())
+        else {
+            continue;
+        };
+        let request = v1::SearchRequest { text: text.clone(), limit: 1000, ..Default::default() };
+        found.extend(search(access, &request).await?.results);
+    }
+    let fits = |wanted: &[u8], seen: &[u8]| wanted.is_empty() || wanted == seen;
+    let hosts = found.into_iter().filter_map(|result| match result.record? {
+        Record::Host(info) => info.host,
+        _ => None,
+    });
+    let matching = hosts.filter(|host| {
+        fits(host.link.as_bytes(), lease.link.as_bytes())
+            && host.iaid.is_none_or(|iaid| iaid == lease.iaid)
+            && fits(&host.duid, &client.duid)
+            && (fits(&host.link_layer, &client.link_layer)
+                || host.other_link_layers.contains(&client.link_layer))
+            && fits(&host.subscriber_id, &client.subscriber_id)
+            && fits(&host.remote_id, &client.remote_id)
+            && fits(&host.interface_id, &client.interface_id)
+    });
+    Ok(matching.min_by_key(|host| (host.duid.is_empty(), host.link_layer.is_empty(), host.link.is_empty())))
+}
+
+/// Clients choose their own names, so those need not be unique.
+async fn free_name(
+    access: &StoreAccess,
+    given: Option<String>,
+    lease: &ClientLease,
+    host: &v1::Host,
+) -> Result<String, Failure> {
+    let hostname = lease.fqdn.as_ref().and_then(|name| name.split('.').next()).unwrap_or_default().to_owned();
+    let readable = derived_name(&v1::Host { hostname, link: String::new(), ..host.clone() });
+    let names = if given.is_some() { [given, None] } else { [readable, derived_name(host)] };
+    for name in names.into_iter().flatten() {
+        let request = v1::ListHostsRequest { names: vec![name.clone()], ..Default::default() };
+        if access.call(async |mut store| store.list_hosts(request.clone()).await).await?.hosts.is_empty() {
+            return Ok(name);
+        }
+    }
+    Err(Failure::new(ExitKind::Refused, "another host has this name; choose a different one"))
+}

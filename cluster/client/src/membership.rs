@@ -1,0 +1,267 @@
+//! Adds a frontend to the active network configuration, or retires one.
+//!
+//! The store refuses the edit if another version was applied concurrently. Both changes are safe to rerun after an
+//! interruption.
+
+use std::collections::BTreeSet;
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_proto::network::add_frontend;
+use leasehold_proto::v1;
+
+use crate::network::{as_file, fetch_version};
+use crate::{StoreAccess, retry_during_election};
+
+/// Adds a frontend. Returns whether anything changed, and the value for the `done` field.
+pub async fn add(
+    access: &StoreAccess,
+    name: &str,
+    relationships: &[String],
+    warn: &mut impl FnMut(String),
+) -> Result<(bool, &'static str), Failure> {
+    let (version, old) = fetch_active(access).await?;
+    let new = with_frontend(old.clone(), name, relationships).map_err(refused)?;
+    let is_new = new != old;
+    if is_new {
+        apply(access, version, new, format!("frontend {name} added"), warn).await?;
+    }
+    // A frontend stays drained when it is retired.
+    let was_drained = set_draining(access, name, false).await?;
+    if !sessions(access).await?.iter().any(|session| session.name == name && session.current && session.live)
+    {
+        warn(format!("{name} is not up yet; it will start serving clients once it connects to the store"));
+    }
+    Ok(match (is_new, was_drained) {
+        (true, _) => (true, "added"),
+        (false, true) => (true, "serves again"),
+        (false, false) => (false, "was added already"),
+    })
+}
+
+/// Fails if the frontend cannot be retired. Returns false if it has been retired already.
+pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, Failure> {
+    let ((_, old), all) = (fetch_active(access).await?, sessions(access).await?);
+    let new = without_frontend(old.clone(), name, &all).map_err(refused)?;
+    if new == old {
+        return match all.iter().any(|session| session.name == name) {
+            true => Ok(false),
+            false => Err(refused(format!("there is no frontend `{name}`; see `leasehold frontends`"))),
+        };
+    }
+    // The operator role may drain but not change the network, so check with a dry run before draining.
+    let dry_run = v1::ApplyNetworkRequest { network: Some(new), dry_run: true, ..Default::default() };
+    retry_during_election(async || {
+        access.call(async |mut store| store.apply_network(dry_run.clone()).await).await
+    })
+    .await?;
+    Ok(true)
+}
+
+/// Removes the frontend from the network if it has returned its ranges and reported its leases. Otherwise returns what
+/// is outstanding.
+pub async fn remove_if_drained(
+    access: &StoreAccess,
+    name: &str,
+    allow_down: bool,
+    warn: &mut impl FnMut(String),
+) -> Result<Option<String>, Failure> {
+    let all = sessions(access).await?;
+    if let Some(own) = all.iter().find(|session| session.name == name && session.current && !session.closed)
+        && (own.ranges_granted > 0 || own.dirty_leases > 0)
+    {
+        if own.live || !allow_down {
+            let (ranges, dirty) = (own.ranges_granted, own.dirty_leases);
+            return Ok(Some(format!("{name} still has {ranges} ranges and {dirty} unreported leases")));
+        }
+        warn(format!(
+            "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
+             then run `leasehold frontend remove {name} --i-made-sure`"
+        ));
+    }
+    // A partner may have failed meanwhile.
+    let (version, old) = fetch_active(access).await?;
+    let new = without_frontend(old, name, &all).map_err(refused)?;
+    apply(access, version, new, format!("frontend {name} retired"), warn).await.map(|()| None)
+}
+
+/// Adds the frontend as the secondary of `relationships`. If none are given, adds it to `[auto]`, or else to every
+/// relationship without a secondary.
+fn with_frontend(
+    mut network: v1::Network,
+    name: &str,
+    relationships: &[String],
+) -> Result<v1::Network, String> {
+    let is_partner = |r: &v1::Relationship| r.primary == name || r.secondary == name;
+    for wanted in relationships {
+        let Some(found) = network.relationships.iter_mut().find(|r| r.name == *wanted) else {
+            return Err(format!("there is no [[relationship]] `{wanted}`; see `leasehold network show`"));
+        };
+        if is_partner(found) {
+            continue;
+        }
+        if !found.secondary.is_empty() {
+            return Err(format!(
+                "{wanted} already has two frontends, {} and {}; retire one of them first",
+                found.primary, found.secondary
+            ));
+        }
+        name.clone_into(&mut found.secondary);
+    }
+    if add_frontend(&mut network, name) {
+        return Ok(network);
+    }
+    Err(format!(
+        "every relationship already has two frontends; retire one first, or add a [[relationship]] for \
+         {name} to the network file"
+    ))
+}
+
+/// Removes the frontend. Fails if that would leave clients without a server.
+fn without_frontend(
+    mut network: v1::Network,
+    name: &str,
+    sessions: &[v1::FrontendInfo],
+) -> Result<v1::Network, String> {
+    let links_of = |has_pool: &dyn Fn(&String) -> bool| -> Vec<&str> {
+        let own = network.pools.iter().filter(|pool| has_pool(&pool.name)).map(|pool| &pool.link);
+        let with_pool: BTreeSet<&String> = network.pools.iter().map(|pool| &pool.link).collect();
+        let without_pool =
+            network.links.iter().map(|link| &link.name).filter(|link| !with_pool.contains(link));
+        own.chain(without_pool).map(String::as_str).collect()
+    };
+    for r in network.relationships.iter().filter(|r| r.primary == name || r.secondary == name) {
+        let subject = format!("relationship {}", r.name);
+        require_server(
+            &subject,
+            name,
+            &[&r.primary, &r.secondary],
+            &links_of(&|pool| r.pools.contains(pool)),
+            sessions,
+        )?;
+    }
+    if let Some(auto) = network.auto.as_ref().filter(|auto| auto.frontends.iter().any(|other| other == name))
+    {
+        let links = links_of(&|pool| network.relationships.iter().all(|r| !r.pools.contains(pool)));
+        require_server("[auto]", name, &auto.frontends.iter().collect::<Vec<_>>(), &links, sessions)?;
+    }
+    for relationship in &mut network.relationships {
+        if relationship.primary == name {
+            relationship.primary = std::mem::take(&mut relationship.secondary);
+        } else if relationship.secondary == name {
+            relationship.secondary.clear();
+        }
+    }
+    if let Some(auto) = &mut network.auto {
+        auto.frontends.retain(|other| other != name);
+    }
+    Ok(network)
+}
+
+/// Fails unless each link is served by one of `frontends` other than `leaving`.
+fn require_server(
+    subject: &str,
+    leaving: &str,
+    frontends: &[&String],
+    links: &[&str],
+    sessions: &[v1::FrontendInfo],
+) -> Result<(), String> {
+    let others: Vec<&str> = frontends
+        .iter()
+        .map(|name| name.as_str())
+        .filter(|name| !name.is_empty() && *name != leaving)
+        .collect();
+    if others.is_empty() {
+        return Err(format!(
+            "{leaving} is the only frontend of {subject}, so its clients would have no server; add \
+             another with `leasehold frontend add` first"
+        ));
+    }
+    let serves = |link: &str| {
+        let down = format!("{link}: ");
+        sessions.iter().filter(|session| others.contains(&session.name.as_str())).any(|session| {
+            let is_down = session.links_down.iter().any(|entry| entry.starts_with(&down));
+            session.current && session.live && !session.draining && !is_down
+        })
+    };
+    match links.iter().find(|link| !serves(link)) {
+        None => Ok(()),
+        Some(link) => Err(format!(
+            "link {link} would have no server: no other frontend of {subject} is serving it. Return {} to \
+             service first; see `leasehold frontends`",
+            others.join(", ")
+        )),
+    }
+}
+
+/// Returns the active version number and its configuration as if loaded from a file.
+async fn fetch_active(access: &StoreAccess) -> Result<(u64, v1::Network), Failure> {
+    let stored = retry_during_election(async || fetch_version(access, 0, false).await).await?;
+    Ok((stored.version, as_file(&stored)?.config.to_wire()))
+}
+
+async fn sessions(access: &StoreAccess) -> Result<Vec<v1::FrontendInfo>, Failure> {
+    let request = v1::ListFrontendsRequest { stale: false, latest: false };
+    let list = async || access.call(async |mut store| store.list_frontends(request).await).await;
+    Ok(retry_during_election(list).await?.frontends)
+}
+
+/// Returns whether the state changed.
+pub async fn set_draining(access: &StoreAccess, name: &str, on: bool) -> Result<bool, Failure> {
+    let request = v1::DrainFrontendRequest { frontend: name.to_owned(), on };
+    let drain = async || access.call(async |mut store| store.drain_frontend(request.clone()).await).await;
+    Ok(retry_during_election(drain).await?.changed)
+}
+
+async fn apply(
+    access: &StoreAccess,
+    version: u64,
+    network: v1::Network,
+    note: String,
+    warn: &mut impl FnMut(String),
+) -> Result<(), Failure> {
+    let request = v1::ApplyNetworkRequest {
+        network: Some(network),
+        expected_version: version,
+        note,
+        ..Default::default()
+    };
+    let apply = async || access.call(async |mut store| store.apply_network(request.clone()).await).await;
+    let response = retry_during_election(apply).await?;
+    for warning in response.warnings {
+        warn(warning);
+    }
+    warn(format!(
+        "Network version {} is active. Update your network file to match, or the next `apply` will undo \
+         this change; `leasehold network diff FILE` shows the differences.",
+        response.version
+    ));
+    Ok(())
+}
+
+fn refused(why: String) -> Failure {
+    Failure::new(ExitKind::Refused, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_config::NetworkConfig;
+
+    #[test]
+    fn auto_frontend_is_added_and_removed_unless_link_needs_it() {
+        let text = "link = [{ name = 'lan', prefixes = ['2001:db8::/64'] }]\n\
+                    pool = [{ name = 'p', link = 'lan', addresses = '2001:db8::/64' }]\n\
+                    auto.frontends = ['fe-a', 'fe-b']";
+        let old = NetworkConfig::check_text("n", text).unwrap().config.to_wire();
+        let new = with_frontend(old.clone(), "fe-c", &[]).unwrap();
+        assert_eq!(new.auto.as_ref().unwrap().frontends, ["fe-a", "fe-b", "fe-c"]);
+        assert_eq!(with_frontend(new.clone(), "fe-c", &[]).unwrap(), new);
+        let mut other =
+            v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
+        assert_eq!(without_frontend(new.clone(), "fe-c", &[other.clone()]).unwrap(), old);
+        other.links_down.push("lan: no carrier".into());
+        assert!(
+            without_frontend(new, "fe-c", &[other]).unwrap_err().starts_with("link lan would have no server")
+        );
+    }
+}

@@ -1,0 +1,49 @@
+//! Fetches versions of the network configuration and converts them to files.
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::parser::Checked;
+use leasehold_config::{ConfigErrors, NetworkConfig, network_toml};
+use leasehold_proto::network::{Network, NetworkError};
+use leasehold_proto::v1;
+
+use crate::{AdminError, StoreAccess};
+
+/// Fetches a version of the configuration; 0 selects the active one.
+pub async fn fetch_version(
+    access: &StoreAccess,
+    version: u64,
+    stale: bool,
+) -> Result<v1::Network, AdminError> {
+    let request = v1::ShowNetworkRequest { stale, version };
+    let network = access.call(async |mut store| store.show_network(request).await).await?;
+    if version != 0 && network.version != version {
+        let message = "the responding store node runs an older release that does not keep earlier versions";
+        return Err(AdminError::NotFound { message: message.to_owned() });
+    }
+    Ok(network)
+}
+
+/// A version as the text of a network file.
+pub fn as_text(stored: &v1::Network) -> Result<String, Failure> {
+    network_toml(&require_valid(Network::from_wire(stored))?).map_err(Failure::other)
+}
+
+/// A version as if it were read from a file.
+pub fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
+    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(config_error)
+}
+
+/// Converts validation errors in a configuration from the store into a [`Failure`].
+pub fn require_valid(result: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
+    result.map_err(|errors| {
+        let list: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        Failure::other(format!(
+            "this release cannot read the store's network configuration: {}",
+            list.join("; ")
+        ))
+    })
+}
+
+pub fn config_error(errors: ConfigErrors) -> Failure {
+    Failure::new(ExitKind::Configuration, errors)
+}
