@@ -23,5 +23,6 @@ forbid normal,build,dev 'tokio|tonic|openraft|rocksdb' "${pure[@]}"
 forbid normal 'tracing|socket2|nix' "${pure[@]}"
 forbid normal,build,dev 'leasehold-frontend.*' 'leasehold-store*'
 forbid normal,build,dev 'leasehold-store.*' 'leasehold-frontend*'
+forbid normal,build,dev leasehold-admin leasehold-{client,http}
 
 exit $failed
