@@ -7,15 +7,32 @@ use std::time::Duration;
 use leasehold_load::Run;
 use leasehold_tests::cluster::{active_leases, expect_clean, renewal_plan, start_serving, wait_for_renewals};
 
-use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, start_restoring, until};
+use crate::site::{
+    STORES, TIMEOUT, admin, admin_json, check_contains, obtain_leases, start_restoring, until,
+};
 
 #[test]
 fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     let (mut cluster, dir) = start_serving();
+    // If one partner is slow, both may assign a lease to a new client (R9). The second lease can be reported late, and
+    // is released at a later renewal. With a single frontend, the set of leases is final once all are committed.
+    cluster.stop("fe-b", TIMEOUT).unwrap();
     let renewers = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(300))).unwrap();
+    until(&mut cluster, "the leases of the renewing clients", |_| {
+        let assigned = renewers.snapshot().leases_given;
+        if assigned >= 100 { Ok(()) } else { Err(format!("{assigned} assigned")) }
+    });
     wait_for_renewals(&renewers, 100);
     obtain_leases(&mut cluster, 3000, 3);
-    let before = active_leases(&mut cluster);
+    cluster.start("fe-b").unwrap();
+    cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+    // Each renewing client has an address and a prefix.
+    let expected: usize = 2 * 100 + 3000;
+    let before = cluster.wait_until("all leases in the store", TIMEOUT, |cluster| {
+        let leases = active_leases(cluster);
+        if leases.len() == expected { Ok(Some(leases)) } else { Err(format!("{} leases", leases.len())) }
+    });
+    let before = before.unwrap();
     let path = dir.path().join("monday.backup");
     let file = path.to_str().unwrap();
     let written = admin_json(&cluster, &["backup", file]);
