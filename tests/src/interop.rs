@@ -292,4 +292,19 @@ impl ServerUnderTest for Deployment<'_> {
         let name = if leased.length == 128 { leased.address.to_string() } else { leased.to_string() };
         Ok(self.active_leases()?.contains_key(&name))
     }
+
+    fn wait_synchronized(&mut self) -> Result<()> {
+        wait_until("the frontends to exchange their lease updates", TIMEOUT, || {
+            let index = self.flush_frontends()?;
+            // A lease that changed later may not have reached the partner yet.
+            let leases = self.admin(&["leases"])?;
+            for lease in leases.as_array().context("a list of leases is expected")? {
+                let version = lease["version"].as_u64().with_context(|| format!("no version in {lease}"))?;
+                if version > index {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(()))
+        })
+    }
 }

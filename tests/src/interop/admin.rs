@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use super::layout::{STORES, name_of};
+use super::layout::{SIDES, STORES, name_of};
 use super::{Deployment, TIMEOUT};
 use crate::cluster::binary;
 use crate::netns::{Node, Side, wait_until};
@@ -85,6 +85,34 @@ impl Deployment<'_> {
             let own = self.admin_at(node, &["--stale", "status"]).ok();
             Ok(own.filter(|status| applied(status) >= Some(goal)).map(drop))
         })
+    }
+
+    /// Waits until each running frontend has reported its updates so far and has read the log up to the returned index.
+    ///
+    /// A frontend acknowledges an event only after reporting its earlier updates. It need not acknowledge extensions,
+    /// so this adds a host that matches no client, which every frontend must acknowledge.
+    pub(super) fn flush_frontends(&self) -> Result<u64> {
+        let status = self.admin(&["status"])?;
+        let index = status["applied_index"].as_u64().with_context(|| format!("no index in {status}"))?;
+        let (host, duid) = (format!("marker-{index}"), format!("00030001{index:012x}"));
+        self.admin(&["hosts", "add", &host, "--duid", &duid])?;
+        for side in SIDES {
+            let node = Node::Frontend(side);
+            if !self.running.contains_key(&node) {
+                continue;
+            }
+            let name = name_of(node)?;
+            wait_until(&format!("{name} to acknowledge an event after index {index}"), TIMEOUT, || {
+                let sessions = self.admin(&["frontends"])?;
+                for session in sessions.as_array().context("a list of frontends is expected")? {
+                    if session["name"] == name.as_str() && session["acked_index"].as_u64() > Some(index) {
+                        return Ok(Some(()));
+                    }
+                }
+                Ok(None)
+            })?;
+        }
+        Ok(index)
     }
 
     /// Applies another network file.

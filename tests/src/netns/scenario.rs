@@ -65,6 +65,13 @@ pub trait ServerUnderTest {
     ///
     /// If the records cannot be read.
     fn is_leased(&mut self, leased: Prefix) -> Result<bool>;
+
+    /// Waits until each running frontend has reported its lease updates and has received those of its partner.
+    ///
+    /// # Errors
+    ///
+    /// On timeout, or if the server cannot be queried.
+    fn wait_synchronized(&mut self) -> Result<()>;
 }
 
 /// How the active frontend fails.
@@ -298,8 +305,9 @@ impl<'a, 'lab> Run<'a, 'lab> {
 
     /// Makes each client release its leases, which the server's records must show.
     fn release_all(&mut self) -> Result<()> {
-        // Both partners may have answered the last message, and an extension reported after the Release wins (R2).
-        std::thread::sleep(Duration::from_secs(1));
+        // A Release loses against an extension by the partner that its frontend has not seen yet (R2). The client gets
+        // its Reply regardless, so it does not try again.
+        self.server.wait_synchronized()?;
         for (subject, outcome) in self.subjects.iter_mut().zip(&self.held) {
             let start = uptime()?;
             subject.client.release().with_context(|| format!("{subject:?} could not release"))?;
