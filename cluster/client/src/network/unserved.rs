@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::network::Network;
+use leasehold_proto::network::auto::configured_name;
+use leasehold_proto::types::LinkId;
 use leasehold_proto::v1;
 
 use crate::{AdminError, StoreAccess};
@@ -13,13 +15,40 @@ pub(super) async fn check(
     old: &Network,
     new: &Network,
 ) -> Result<Vec<String>, AdminError> {
-    let frontends =
-        access.call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await).await;
-    let pools = access.call(async |mut store| store.list_pools(v1::ListPoolsRequest::default()).await).await;
-    Ok(lines(old, new, &frontends?.frontends, &pools?.pools))
+    let request = v1::ListFrontendsRequest::default();
+    let sessions = access.call(async |mut store| store.list_frontends(request).await).await?.frontends;
+    // Listing thousands of pools takes a busy store seconds, so do it only if their leases could matter.
+    if lines(old, new, &sessions, &|_| 1).is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = v1::ListPoolsRequest::default();
+    let pools = access.call(async |mut store| store.list_pools(request).await).await?.pools;
+    let mut active = BTreeMap::<&str, u64>::new();
+    for pool in &pools {
+        let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
+        *active.entry(configured_name(&pool.name)).or_default() += count.map_or(0, |count| count.count);
+    }
+    Ok(lines(old, new, &sessions, &|pool| active.get(pool).copied().unwrap_or(0)))
 }
 
-fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
+/// Maps the name of each pool to its relationship. Pools under `[auto]` have none.
+fn relationships_by_pool(network: &v1::Network) -> BTreeMap<&str, &v1::Relationship> {
+    let mut by_pool = BTreeMap::new();
+    for relationship in &network.relationships {
+        for pool in &relationship.pools {
+            by_pool.insert(pool.as_str(), relationship);
+        }
+    }
+    by_pool
+}
+
+/// `active_in` counts the active leases of the old pool with that name.
+fn lines(
+    old: &Network,
+    new: &Network,
+    sessions: &[v1::FrontendInfo],
+    active_in: &dyn Fn(&str) -> u64,
+) -> Vec<String> {
     // The store rejects frontends missing from the active configuration, so they may be running although they appear
     // down.
     let before = old.to_wire();
@@ -33,29 +62,35 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
             && !(s.draining || s.closed || s.ended || s.declared_down)
     });
     let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
-    let mut active = BTreeMap::<&str, u64>::new();
-    for pool in pools {
-        let base_name = leasehold_proto::network::auto::configured_name(&pool.name);
-        let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
-        *active.entry(base_name).or_default() += count.map_or(0, |count| count.count);
-    }
-    let line = |subject: &str, frontends: Vec<&str>, has_pool: &dyn Fn(&String) -> bool| {
+    let wire = new.to_wire();
+    let (served_before, served_now) = (relationships_by_pool(before), relationships_by_pool(wire));
+    let line = |subject: &str, frontends: Vec<&str>, relationship: Option<&str>| {
         if frontends.iter().any(|name| running.contains(name)) {
             return None;
         }
         // Pools are matched by their addresses, since their names may have changed.
-        let successors: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
-        // If a pool keeps its frontends, their outage is not caused by this change.
+        let mut successors = Vec::new();
+        for pool in &new.pools {
+            if served_now.get(pool.name.as_str()).map(|r| r.name.as_str()) == relationship {
+                successors.push((pool.geometry.first_bits(), pool.geometry.last_bits()));
+            }
+        }
+        successors.sort_unstable();
         let is_kept = |name: &String| name.is_empty() || frontends.contains(&name.as_str());
-        let keeps_frontends =
-            |pool: &String| match before.relationships.iter().find(|r| r.pools.contains(pool)) {
+        let mut leases = 0;
+        for pool in &old.pools {
+            let next = successors.partition_point(|(_, last)| *last < pool.geometry.first_bits());
+            let has_successor =
+                successors.get(next).is_some_and(|(first, _)| *first <= pool.geometry.last_bits());
+            // If a pool keeps its frontends, their outage is not caused by this change.
+            let keeps_frontends = match served_before.get(pool.name.as_str()) {
                 Some(r) => is_kept(&r.primary) && is_kept(&r.secondary),
                 None => before.auto.iter().flat_map(|auto| &auto.frontends).all(is_kept),
             };
-        let moved = old.pools.iter().filter(|old| {
-            successors.iter().any(|new| new.geometry.overlaps(&old.geometry)) && !keeps_frontends(&old.name)
-        });
-        let leases: u64 = moved.filter_map(|pool| active.get(pool.name.as_str())).sum();
+            if has_successor && !keeps_frontends {
+                leases += active_in(&pool.name);
+            }
+        }
         let names = frontends.join(", ");
         (leases > 0).then(|| {
             format!(
@@ -64,22 +99,26 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
             )
         })
     };
-    let wire = new.to_wire();
     let configured = wire.relationships.iter().filter_map(|r| {
         let partners = [r.primary.as_str(), &r.secondary].into_iter().filter(|name| !name.is_empty());
-        line(&format!("relationship {}", r.name), partners.collect(), &|pool| r.pools.contains(pool))
+        line(&format!("relationship {}", r.name), partners.collect(), Some(&r.name))
     });
-    let is_auto_pool = |pool: &String| wire.relationships.iter().all(|r| !r.pools.contains(pool));
     let auto = wire
         .auto
         .as_ref()
-        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), &is_auto_pool));
+        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), None));
+    let mut active_on_link = BTreeMap::<LinkId, u64>::new();
+    for pool in &old.pools {
+        *active_on_link.entry(pool.link).or_default() += active_in(&pool.name);
+    }
     let restricted = new.links.iter().filter(|link| !link.classes.is_empty()).filter_map(|link| {
         let was = old.link_named(&link.name)?;
         let admits_fewer =
             was.classes.is_empty() || was.classes.iter().any(|class| !link.classes.contains(class));
-        let pools = old.pools.iter().filter(|pool| admits_fewer && pool.link == was.id);
-        let leases: u64 = pools.filter_map(|pool| active.get(pool.name.as_str())).sum();
+        if !admits_fewer {
+            return None;
+        }
+        let leases = *active_on_link.get(&was.id)?;
         (leases > 0).then(|| {
             format!(
                 "link {}: clients outside its classes can no longer renew (up to {leases} leases)",
@@ -109,18 +148,16 @@ mod tests {
                 "relationship = [{{ name = 'r', primary = 'fa', secondary = '{second}', pools = ['q'] }}]"
             )
         };
-        let warning = |servers: &str, count| {
+        let warning = |servers: &str, count: u64| {
             let session =
                 v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
             let crashed = v1::FrontendInfo { name: "fa".into(), live: false, ..session.clone() };
             let drained = v1::FrontendInfo { name: "fb".into(), draining: true, ..session.clone() };
-            let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count }];
-            let pool = v1::PoolInfo { name: "p#0".into(), leases, ..Default::default() };
             lines(
                 &network("p", "auto.frontends = ['fe-b', 'fa']"),
                 &network("q", servers),
                 &[session, crashed, drained],
-                &[pool],
+                &|pool| if pool == "p" { count } else { 0 },
             )
             .concat()
         };
@@ -128,10 +165,8 @@ mod tests {
             warning(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)")
         );
         assert!(warning("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
-        let leases = vec![v1::StateCount { state: v1::LeaseState::Active.into(), count: 7 }];
-        let (same, pool) =
-            (network("q", &pair("fb")), v1::PoolInfo { name: "q".into(), leases, ..Default::default() });
-        assert!(lines(&same, &same, &[], &[pool]).is_empty(), "the frontends were already down");
+        let same = network("q", &pair("fb"));
+        assert!(lines(&same, &same, &[], &|_| 7).is_empty(), "the frontends were already down");
         assert_eq!(warning(&pair("fe-b"), 7) + &warning(&pair("fb"), 0), "");
     }
 }
