@@ -24,7 +24,7 @@ run '-T options.json' '"version"'
 run 'links/lab -X PUT' '"changed":true'
 poll 'links/lab/status' '"state":"up"'
 run 'links/lab -X DELETE' '"changed":true'
-run 'api network/versions' '"version":7'
+run 'api network/versions' '"version":10'
 run rollback '"changed":true'
 wait_until is_healthy
 
