@@ -327,7 +327,7 @@ impl Round {
     }
 }
 
-/// Chooses the nodes for one call and judges their failures. Repeats the round during an election or a start.
+/// Chooses the nodes for one call and handles their failures. Repeats the round during an election or a start.
 struct Failover<'a> {
     access: &'a StoreAccess,
     start: Instant,
