@@ -5,11 +5,13 @@
 pub(crate) mod direct;
 mod extra;
 mod filter;
+mod numbers;
 mod record;
 mod stored_extra;
 pub(crate) mod wire;
 
 pub use direct::TYPICAL_LEASE_LEN;
 pub use extra::{LeaseExtra, RelayData};
+pub use numbers::LeaseHeader;
 pub use record::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 pub use stored_extra::{ExtraPacker, StoredExtra};

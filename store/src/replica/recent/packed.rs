@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
-use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, Duid, Epoch, Iaid, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseHeader, LeaseState};
+use leasehold_proto::types::{Duid, PoolId, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::HeldChange;
 
@@ -14,7 +13,8 @@ const HAS_OLD: u64 = 1;
 const HAS_NEW: u64 = 2;
 /// The old lease is omitted.
 const IS_RENEWAL: u64 = 4;
-const NUMBERS: usize = 16;
+const HEADER_NUMBERS: usize = 4;
+const NUMBERS: usize = HEADER_NUMBERS + Lease::NUMBERS;
 const TYPICAL_LEN: usize = 160;
 
 #[derive(Debug)]
@@ -73,61 +73,34 @@ fn fields(lease: &Lease) -> Fields<'_> {
     let small = [lease.prefix.len_bits(), kind as u8, lease.state as u8, confirmation as u8, 0, 0, 0, 0];
     #[expect(clippy::cast_possible_truncation, reason = "both halves are kept")]
     let (high, low) = ((lease.prefix.bits() >> 64) as u64, lease.prefix.bits() as u64);
-    let numbers = [
-        u64::from_le_bytes(small),
-        high,
-        low,
-        lease.pool.0.into(),
-        lease.binding.link.0.into(),
-        lease.binding.iaid.0.into(),
-        lease.preferred.to_wire().into(),
-        lease.valid.to_wire().into(),
-        lease.epoch.0,
-        lease.version.0,
-        lease.others_version.0,
-        lease.created.0,
-        lease.state_since.as_millis(),
-        lease.valid_until.as_millis(),
-        lease.acked_until.as_millis(),
-        lease.client_last_contact.as_millis(),
-    ];
+    let mut numbers = [0; NUMBERS];
+    numbers[..HEADER_NUMBERS].copy_from_slice(&[u64::from_le_bytes(small), high, low, lease.pool.0.into()]);
+    numbers[HEADER_NUMBERS..].copy_from_slice(&lease.numbers());
     (numbers, lease.binding.duid.as_bytes(), lease.extra.as_ref().map_or(&[], LeaseExtra::as_bytes))
 }
 
 fn from_fields((numbers, duid, extra): Fields<'_>) -> Option<Lease> {
-    let [small, high, low, pool, link, iaid, preferred, valid, rest @ ..] = numbers;
-    let [epoch, version, others_version, created, times @ ..] = rest;
-    let [state_since, valid_until, acked_until, client_last_contact] = times.map(ClusterTime::from_millis);
+    let [small, high, low, pool, rest @ ..] = numbers;
     let [len_bits, kind, state, confirmation, ..] = small.to_le_bytes();
-    Some(Lease {
+    let header = LeaseHeader {
         prefix: Prefix::new(u128::from(high) << 64 | u128::from(low), len_bits.into()).ok()?,
         pool: PoolId(pool.try_into().ok()?),
-        binding: BindingKey {
-            link: LinkId(link.try_into().ok()?),
-            duid: Duid::new(duid).ok()?,
-            kind: i32::from(kind).try_into().ok()?,
-            iaid: Iaid(iaid.try_into().ok()?),
-        },
+        kind: i32::from(kind).try_into().ok()?,
         state: LeaseState::ALL.into_iter().find(|known| *known as u8 == state)?,
-        state_since,
-        valid_until,
-        preferred: Lifetime::from_wire(preferred.try_into().ok()?),
-        valid: Lifetime::from_wire(valid.try_into().ok()?),
-        acked_until,
-        client_last_contact,
-        epoch: Epoch(epoch),
-        version: LogIndex(version),
-        others_version: LogIndex(others_version),
-        created: LogIndex(created),
         confirmation: i32::from(confirmation).try_into().ok()?,
-        extra: (!extra.is_empty()).then(|| LeaseExtra::from_bytes(extra)),
-    })
+    };
+    let mut lease = Lease::from_numbers(header, Duid::new(duid).ok()?, rest);
+    if !extra.is_empty() {
+        lease.extra = Some(LeaseExtra::from_bytes(extra));
+    }
+    Some(lease)
 }
 
 #[cfg(test)]
 mod tests {
     use leasehold_proto::lease::Confirmation;
-    use leasehold_proto::types::IaKind;
+    use leasehold_proto::time::{ClusterTime, Lifetime};
+    use leasehold_proto::types::{BindingKey, Epoch, IaKind, Iaid, LinkId, LogIndex};
 
     use super::*;
 
