@@ -165,6 +165,11 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
         leases.conflicts,
     );
     out.counter("frontend_clock_jumps", "Machine pauses and clock steps detected", metrics.clock_jumps);
+    out.counter(
+        "frontend_invariant_violations",
+        "Internal errors found in the lease table",
+        metrics.invariant_violations,
+    );
 }
 
 fn pools(out: &mut MetricSet, pools: &[PoolBudget]) {

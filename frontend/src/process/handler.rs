@@ -368,6 +368,7 @@ impl EngineHandler {
             budget.store_problem.clone_from(problem);
         }
         self.reporter.log_warnings(&budget);
+        self.reporter.log_violation(engine);
         self.reporter.log_omitted_options(engine);
         self.reporter.log_dropped_reconfigures(engine);
         self.reporter.log_unserved(engine, &budget);
@@ -390,6 +391,7 @@ impl EngineHandler {
             network_version: engine.network().map_or(0, |network| network.version),
             takeovers: self.reporter.takeovers,
             clock_jumps: self.clock_jumps,
+            invariant_violations: engine.violations().count,
         };
         let mut report = metrics.report();
         report.add_problems(self.unanswered.problems(now, &metrics.counters, &engine.ignored_relays(now)));

@@ -35,6 +35,7 @@ pub struct FrontendMetrics {
     pub takeovers: u64,
     /// How often the machine was paused or its clock was stepped.
     pub clock_jumps: u64,
+    pub invariant_violations: u64,
 }
 
 impl FrontendMetrics {

@@ -39,6 +39,7 @@ pub(super) struct Reporter {
     /// The count of unanswered new clients, and when that was last logged.
     unserved: u64,
     unserved_logged_at: Option<LocalTime>,
+    has_logged_violation: bool,
     /// The serving partners, and how often one of them went down.
     serving: BTreeSet<FrontendId>,
     pub(super) takeovers: u64,
@@ -232,6 +233,18 @@ impl Reporter {
                      existing clients keep their leases"
                 ),
             }
+        }
+    }
+
+    /// Logs the first violated invariant. The others are only counted.
+    pub(super) fn log_violation(&mut self, engine: &Engine) {
+        if let Some(violation) = engine.violations().first
+            && !self.has_logged_violation
+        {
+            self.has_logged_violation = true;
+            // Log reference: A frontend found an inconsistency in its copy of the leases. It keeps running. Restart it
+            // while the store is reachable, and report a bug with this message.
+            tracing::error!(event = "lease_table_inconsistent", "internal error: {violation}");
         }
     }
 

@@ -492,4 +492,15 @@ impl Engine {
         self.reachability.update(now, self.leases.session().is_connected());
         self.leases.scan(now)
     }
+
+    /// The internal errors that [`Self::scan`] has found.
+    #[must_use]
+    pub fn violations(&self) -> leases::Violations {
+        self.leases.violations()
+    }
+
+    /// Checks the whole lease table at once, which is too slow for the packet thread.
+    pub fn check_invariants(&self) -> Result<(), leases::Violation> {
+        self.leases.check_invariants()
+    }
 }

@@ -486,10 +486,13 @@ impl Pair {
         let batch = CommandBatch { entropy, ..CommandBatch::new(self.clock.stamp(self.now), commands) };
         let batch = CommandBatch::decode(&batch.encode()).expect("an entry can be read");
         let applied = self.machine.apply(LogIndex(self.index), &batch);
-        if self.index.is_multiple_of(self.entries_per_check)
-            && let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine)
-        {
-            panic!("machine: {violation}");
+        if self.index.is_multiple_of(self.entries_per_check) {
+            if let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine) {
+                panic!("machine: {violation}");
+            }
+            for (name, front) in &self.fronts {
+                assert_eq!(front.engine.check_invariants(), Ok(()), "{name}");
+            }
         }
         self.manager.on_applied(self.now, LogIndex(self.index), &applied, &self.machine);
         applied

@@ -275,10 +275,15 @@ impl World {
         }
     }
 
-    /// Checks the machine's own invariants, and that its rows contain its whole state.
+    /// Checks the invariants of both cores, and that the machine's rows contain its whole state.
     pub(super) fn check_reference(&mut self) {
         if let Err(error) = invariants::check(&self.store.reference) {
             self.fail(format!("machine: {error}"));
+        }
+        for slot in 0..self.fronts.len() {
+            if let Err(violation) = self.fronts[slot].engine.check_invariants() {
+                self.fail(format!("frontend {slot}: {violation}"));
+            }
         }
         if self.rng.random_bool(0.05) {
             self.compare_replicas();

@@ -93,6 +93,11 @@ impl DirtyQueue {
         self.queue.iter().map(|d| d.record).filter(|record| *record != NONE)
     }
 
+    /// The record whose update is queued at this position.
+    pub(super) fn record_at(&self, position: u64) -> Option<u32> {
+        Some(self.get(position)?.record)
+    }
+
     fn get_mut(&mut self, position: u64) -> Option<&mut QueuedUpdate> {
         let at = usize::try_from(position.checked_sub(self.first)?).ok()?;
         self.queue.get_mut(at).filter(|d| d.record != NONE)

@@ -153,6 +153,14 @@ pub(super) struct Fixture {
 
 pub(super) const EPOCH: u64 = 7;
 
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            assert_eq!(self.engine.check_invariants(), Ok(()));
+        }
+    }
+}
+
 impl Fixture {
     /// The primary `fe-a` with the default [`network`] and some ranges. It answers every client.
     pub(super) fn new() -> Self {
@@ -296,6 +304,19 @@ impl Fixture {
     pub(super) fn grant(&mut self, pool: PoolId, range_index: u64) {
         let me = self.me.clone();
         self.range(pool, range_index, Some(me.as_str()), false);
+    }
+
+    /// Grants a range that may have leases, and lets the engine scan it.
+    pub(super) fn grant_used(&mut self, pool: PoolId, index: u64) {
+        self.event(StoreEvent::Range(RangeRecord {
+            range: RangeId { pool, index },
+            owner: Epoch(EPOCH),
+            frontend: Some(self.me.clone()),
+            closed: false,
+            fresh: false,
+            replaced: false,
+        }));
+        self.drain();
     }
 
     /// Commits and acknowledges all batches sent to the store.

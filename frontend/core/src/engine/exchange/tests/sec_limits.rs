@@ -153,7 +153,8 @@ fn sec_02_counts_are_rebuilt_from_loaded_leases() {
             ..Default::default()
         }));
         fx.load_done();
-        fx.grant(ADDRESSES, 2);
+        fx.grant_used(ADDRESSES, 2);
+        assert_ne!(fx.engine.status(fx.now).leases.pools[0].slots_free, 0);
         assert!(!is_served(&mut fx, RELAY, options, 3));
         assert!(is_served(&mut fx, RELAY, options, 1), "extended");
     }

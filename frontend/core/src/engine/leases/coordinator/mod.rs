@@ -12,6 +12,7 @@ use super::api::{IaRef, Owner};
 use super::claims::Claims;
 use super::fixed::Fixed;
 use super::handover::PendingHandover;
+use super::invariants::{self, Checker, Violation, Violations};
 use super::journal::{Journal, WorkingRanges};
 use super::limits::ClientAtLimit;
 use super::lookup::Lookups;
@@ -49,6 +50,7 @@ pub(crate) struct Leases {
     /// The partner's inquiries that wait for the working set.
     postponed_inquiries: Vec<Inquiry>,
     scanner: Scanner,
+    checker: Checker,
     known_relays: KnownRelays,
     shared_lines: SharedLines,
     clients_at_limit: BTreeMap<LinkId, ClientAtLimit>,
@@ -70,6 +72,7 @@ impl Leases {
             working_ranges: RefCell::default(),
             postponed_inquiries: Vec::new(),
             scanner: Scanner::default(),
+            checker: Checker::default(),
             known_relays: KnownRelays::default(),
             shared_lines: SharedLines::default(),
             clients_at_limit: BTreeMap::new(),
@@ -86,6 +89,11 @@ impl Leases {
 
     pub(crate) fn table(&self) -> &LeaseTable {
         &self.table
+    }
+
+    #[cfg(test)]
+    pub(super) fn table_mut(&mut self) -> &mut LeaseTable {
+        &mut self.table
     }
 
     pub(crate) fn records(&self) -> &Records {
@@ -164,8 +172,17 @@ impl Leases {
     pub(crate) fn scan(&mut self, now: LocalTime) -> bool {
         let (read, more) = self.scanner.advance(&self.session, &self.table, now);
         self.table.drop_foreign_leases(&self.session, now, read);
+        self.checker.step(&self.table);
         // Not `||`: both scans must advance.
         more | self.known_relays.scan(&self.session, self.table.records())
+    }
+
+    pub(crate) fn violations(&self) -> Violations {
+        self.checker.found
+    }
+
+    pub(crate) fn check_invariants(&self) -> Result<(), Violation> {
+        invariants::check_all(&self.table, self.session.epoch())
     }
 
     /// Makes [`Leases::scan`] start another pass as soon as the current one is complete.

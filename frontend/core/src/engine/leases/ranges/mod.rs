@@ -324,6 +324,18 @@ impl Ranges {
         self.infos.iter().filter(move |(_, info)| info.is_owned_by(me)).map(|(id, _)| *id)
     }
 
+    /// R1: whether this session owns every range of a pool that is ready for use.
+    pub(super) fn assigns_only_from_own(&self, pool: PoolId, me: Epoch) -> bool {
+        let Some(ranges) = self.pool(pool) else { return true };
+        for (index, _) in ranges.usable() {
+            match self.infos.get(&RangeId { pool, index }) {
+                Some(info) if info.is_owned_by(me) && !info.unconfirmed => {}
+                _ => return false,
+            }
+        }
+        true
+    }
+
     /// The ranges that other sessions own, and those that are closed.
     pub(super) fn owned_by_others(&self, me: Epoch) -> Vec<RangeRecord> {
         let owned =

@@ -113,6 +113,25 @@ impl PoolRanges {
         Stock { ranges: self.count(), slots: self.slots, free: self.free, unscanned: self.unscanned }
     }
 
+    /// Whether the totals equal the sums over the ranges. A total that has saturated is only an estimate.
+    pub(in crate::engine::leases) fn has_correct_totals(&self) -> bool {
+        if self.geometry.last_slot() == u64::MAX {
+            return true;
+        }
+        let (mut slots, mut free, mut unscanned) = (0, 0, 0);
+        for range in self.owned.iter().flatten() {
+            slots += range.size_in_stock();
+            free += range.free();
+            unscanned += range.unscanned();
+        }
+        (slots, free, unscanned) == (self.slots, self.free, self.unscanned)
+    }
+
+    /// Whether a range's free map has this prefix. Larger ranges have no map.
+    pub(in crate::engine::leases) fn lists_as_free(&self, prefix: Prefix) -> bool {
+        self.geometry.range_bits() <= DENSE_BITS_MAX && self.may_create(prefix)
+    }
+
     /// The usable ranges, with their range indexes.
     pub(super) fn usable(&self) -> impl Iterator<Item = (u64, &OwnedRange)> {
         let at = |(range_index, position): (&u64, &usize)| {

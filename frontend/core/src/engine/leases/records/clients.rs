@@ -149,6 +149,13 @@ impl Clients {
         found
     }
 
+    pub(super) fn contains(&self, record: &Record, at: u32, hash: u64) -> bool {
+        match self.large(ClientRef::of(&record.binding, hash)) {
+            Some(large) => large.sequence.contains_key(&at),
+            None => self.small.candidates(hash).any(|candidate| candidate == at),
+        }
+    }
+
     /// The stored DUID; `None` if the client has no record.
     pub(super) fn duid<'r>(&'r self, slab: &'r Slab<Record>, client: ClientRef<'_>) -> Option<&'r Duid> {
         let small = self.small(slab, client).next().map(|(_, record)| &record.binding.duid);

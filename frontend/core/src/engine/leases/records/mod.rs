@@ -139,6 +139,16 @@ impl Records {
         Some(self.last_found.get())
     }
 
+    /// Whether the index leads from the prefix to this record, and so to no other.
+    pub(super) fn is_indexed(&self, at: u32, prefix: Prefix) -> bool {
+        self.last_found.set(NONE);
+        self.find(prefix) == Some(at)
+    }
+
+    pub(super) fn is_indexed_by_client(&self, at: u32, record: &Record) -> bool {
+        self.clients.contains(record, at, record.client_hash(self.key))
+    }
+
     pub(super) fn get(&self, at: u32) -> Option<&Record> {
         self.slab.get(at)
     }

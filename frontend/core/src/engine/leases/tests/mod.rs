@@ -7,6 +7,7 @@ mod autonomy;
 mod budget;
 mod draining;
 mod duplicate_name;
+mod invariants;
 mod large_sites;
 mod lifetimes;
 mod load;
@@ -148,6 +149,14 @@ pub(super) struct Fixture {
     pub(super) batches: Vec<Arc<SessionBatch>>,
     pub(super) hellos: Vec<Hello>,
     pub(super) others: Vec<ToStore>,
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            assert_eq!(self.leases.check_invariants(), Ok(()));
+        }
+    }
 }
 
 impl Fixture {
