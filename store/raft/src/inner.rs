@@ -1,7 +1,7 @@
 //! The state of a running node, shared by its handle, its gRPC service and its tasks.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use leasehold_proto::v1;
@@ -17,17 +17,17 @@ use crate::metrics::NodeMetrics;
 use crate::network::channels::NodeChannels;
 use crate::network::scaling::TimeoutScaler;
 use crate::network::slots::Slots;
-use crate::replicated::Replicated;
+use crate::replica::AnyReplica;
 use crate::rocks::DataDir;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::state::writer::StateWriter;
 use crate::stop::Stop;
 use crate::types::Types;
 
-pub(crate) struct Inner<R: Replicated> {
+pub(crate) struct Inner {
     pub(crate) config: NodeConfig,
     pub(crate) raft_id: u64,
-    pub(crate) raft: Raft<Types, ReplicatedStateMachine<R>>,
+    pub(crate) raft: Raft<Types, ReplicatedStateMachine>,
     pub(crate) channels: NodeChannels,
     pub(crate) dir: Arc<DataDir>,
     pub(crate) stop: Stop,
@@ -50,16 +50,16 @@ pub(crate) struct Inner<R: Replicated> {
     /// The cluster that has replaced this node's, and one of its members.
     pub(crate) successor: watch::Sender<Option<(v1::RaftLineage, NodeAddress)>>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
-    pub(crate) replica: Arc<Mutex<R>>,
+    pub(crate) replica: Arc<dyn AnyReplica>,
     pub(crate) log: LogStore,
     pub(crate) writer: StateWriter,
     pub(crate) tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
-impl<R: Replicated> Inner<R> {
+impl Inner {
     /// The replica is locked while an entry is applied. Replication must keep running during that wait.
-    fn read_replica<T>(&self, read: impl FnOnce(&R) -> T) -> T {
-        let locked = || read(&self.replica.lock().unwrap_or_else(PoisonError::into_inner));
+    fn read_replica<T>(&self, read: impl FnOnce(&dyn AnyReplica) -> T) -> T {
+        let locked = || read(&*self.replica);
         match tokio::runtime::Handle::current().runtime_flavor() {
             tokio::runtime::RuntimeFlavor::MultiThread => tokio::task::block_in_place(locked),
             _ => locked(),
@@ -67,7 +67,7 @@ impl<R: Replicated> Inner<R> {
     }
 
     pub(crate) fn lineage(&self) -> v1::RaftLineage {
-        self.read_replica(R::lineage)
+        self.read_replica(|replica| replica.lineage())
     }
 
     pub(crate) fn invites(&self, name: &str) -> bool {

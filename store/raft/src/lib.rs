@@ -23,6 +23,7 @@ mod metrics;
 mod network;
 mod node;
 pub mod offline;
+mod replica;
 mod replicated;
 pub mod rocks;
 mod service;

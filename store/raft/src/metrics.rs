@@ -9,7 +9,6 @@ use openraft::{Instant, Raft, RaftMetrics, ServerState};
 
 use crate::config::{NodeAddress, Timing};
 use crate::election::BlockedElection;
-use crate::replicated::Replicated;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::types::{Membership, Types};
 use crate::{clock, codec};
@@ -170,8 +169,8 @@ impl NodeMetrics {
 }
 
 /// The effective membership, and the leader as a member.
-pub(crate) fn membership_and_leader<R: Replicated>(
-    raft: &Raft<Types, ReplicatedStateMachine<R>>,
+pub(crate) fn membership_and_leader(
+    raft: &Raft<Types, ReplicatedStateMachine>,
 ) -> (Membership, Option<v1::RaftMember>) {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
@@ -182,14 +181,14 @@ pub(crate) fn membership_and_leader<R: Replicated>(
 }
 
 /// Whether the membership is committed, and has one set of voters.
-pub(crate) fn is_settled<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R>>) -> bool {
+pub(crate) fn is_settled(raft: &Raft<Types, ReplicatedStateMachine>) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
     metrics.membership_config == metrics.committed_membership_config
         && metrics.membership_config.membership().get_joint_config().len() == 1
 }
 
-pub(crate) fn current<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R>>) -> NodeMetrics {
+pub(crate) fn current(raft: &Raft<Types, ReplicatedStateMachine>) -> NodeMetrics {
     NodeMetrics::of(&raft.metrics().borrow_watched())
 }
 
@@ -198,10 +197,7 @@ pub(crate) fn current<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R
 ///
 /// openraft refuses proposals once the leader lease has expired, for example on machines short of CPU. The leader then
 /// disconnects its frontends, and reconnecting takes longer than any entry, so proposals are briefly delayed instead.
-pub(crate) fn is_quorum_late<R: Replicated>(
-    raft: &Raft<Types, ReplicatedStateMachine<R>>,
-    timing: &Timing,
-) -> bool {
+pub(crate) fn is_quorum_late(raft: &Raft<Types, ReplicatedStateMachine>, timing: &Timing) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
     let is_alone = metrics.membership_config.membership().voter_ids().nth(1).is_none();

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::raft_server::RaftServer;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError};
@@ -26,6 +27,7 @@ use crate::network::roster::Roster;
 use crate::network::scaling::TimeoutScaler;
 use crate::network::slots::Slots;
 use crate::offline::{self, NodeData};
+use crate::replica::AnyReplica;
 use crate::replicated::Replicated;
 use crate::rocks::{DiskError, StateDb};
 use crate::service::RaftService;
@@ -40,12 +42,13 @@ const MAX_PAYLOAD_BYTES: usize = MAX_MESSAGE_BYTES / 2;
 
 /// A cloneable handle to a running store node.
 pub struct RaftNode<R: Replicated> {
-    inner: Arc<Inner<R>>,
+    inner: Arc<Inner>,
+    replica: Arc<Mutex<R>>,
 }
 
 impl<R: Replicated> Clone for RaftNode<R> {
     fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner) }
+        Self { inner: Arc::clone(&self.inner), replica: Arc::clone(&self.replica) }
     }
 }
 
@@ -59,75 +62,13 @@ impl<R: Replicated> RaftNode<R> {
         connector: Connector,
         replica: Arc<Mutex<R>>,
     ) -> Result<Self, StartError> {
-        let raft_config = Arc::new(config.raft(Roster::open(&config).size()).map_err(StartError::Config)?);
-        let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
-        let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
-        let scaler = Arc::new(TimeoutScaler::new(config.timing));
-        scaler.init(&disk_speed);
-        let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&scaler));
-        let machine = ReplicatedStateMachine::new(
-            Arc::clone(&replica),
-            disk.mark,
-            disk.writer.clone(),
-            Arc::clone(&disk.dir),
-            config.limits,
-            disk.log.synced(),
-            Arc::clone(&channels.inner.fetches),
-        );
-        let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
-            .await
-            .map_err(|error| StartError::Raft(error.to_string()))?;
-        // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
-        // although this node has voted. A failure here is reported through the metrics.
-        let _ = raft.is_initialized().await;
-        let (sender, metrics) = watch::channel(channels.resolve_all(metrics::current(&raft)));
-        let publishing = tokio::spawn(publish::run(
-            raft.clone(),
-            sender,
-            channels.clone(),
-            disk_speed.clone(),
-            stop.clone(),
-        ));
-        let inner = Arc::new(Inner {
-            config,
-            raft_id: disk.raft_id,
-            raft,
-            channels,
-            dir: disk.dir,
-            stop,
-            membership_lock: tokio::sync::Mutex::new(()),
-            disk_speed,
-            scaler,
-            slots: Slots::default(),
-            leader_seen: AtomicBool::new(false),
-            leader_lost: AtomicBool::new(false),
-            watchers: Arc::default(),
-            process: ArcSwap::default(),
-            successor: watch::Sender::new(None),
-            joined: watch::Sender::new(String::new()),
-            replica,
-            log: disk.log,
-            writer: disk.writer,
-            metrics,
-            tasks: Mutex::new(vec![publishing]),
-        });
-        maintenance::update_election(&inner, &metrics::current(&inner.raft));
-        let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
-        let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
-        let timing = tokio::spawn(timers::run(Arc::clone(&inner)));
-        let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
-        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([
-            forming,
-            maintaining,
-            timing,
-            trimming,
-        ]);
-        Ok(Self { inner })
+        let inner = start(config, connector, replica.clone()).await?;
+        Ok(Self { inner, replica })
     }
 
     /// The gRPC service for other store nodes, with message size limits applied.
     #[must_use]
-    pub fn service(&self) -> RaftServer<RaftService<R>> {
+    pub fn service(&self) -> RaftServer<RaftService> {
         RaftServer::new(RaftService::new(Arc::clone(&self.inner)))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
@@ -142,7 +83,7 @@ impl<R: Replicated> RaftNode<R> {
     /// The state machine, for reading. Call [`Self::linearizable`] first unless stale data is acceptable.
     #[must_use]
     pub fn replica(&self) -> &Arc<Mutex<R>> {
-        &self.inner.replica
+        &self.replica
     }
 
     /// Proposes a payload, waits until it is applied and returns its outcome. Concurrent proposals are synced in one
@@ -370,4 +311,79 @@ impl<R: Replicated> RaftNode<R> {
     fn reason(&self, error: &dyn std::fmt::Display) -> String {
         self.inner.stop.reason().unwrap_or_else(|| error.to_string())
     }
+}
+
+/// Boxed, because an `async fn` is compiled in the crate that awaits it, and this one includes all of openraft.
+#[inline(never)]
+fn start(
+    config: NodeConfig,
+    connector: Connector,
+    replica: Arc<dyn AnyReplica>,
+) -> BoxFuture<'static, Result<Arc<Inner>, StartError>> {
+    Box::pin(async move {
+        let raft_config = Arc::new(config.raft(Roster::open(&config).size()).map_err(StartError::Config)?);
+        let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
+        let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
+        let scaler = Arc::new(TimeoutScaler::new(config.timing));
+        scaler.init(&disk_speed);
+        let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&scaler));
+        let machine = ReplicatedStateMachine::new(
+            Arc::clone(&replica),
+            disk.mark,
+            disk.writer.clone(),
+            Arc::clone(&disk.dir),
+            config.limits,
+            disk.log.synced(),
+            Arc::clone(&channels.inner.fetches),
+        );
+        let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
+            .await
+            .map_err(|error| StartError::Raft(error.to_string()))?;
+        // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
+        // although this node has voted. A failure here is reported through the metrics.
+        let _ = raft.is_initialized().await;
+        let (sender, metrics) = watch::channel(channels.resolve_all(metrics::current(&raft)));
+        let publishing = tokio::spawn(publish::run(
+            raft.clone(),
+            sender,
+            channels.clone(),
+            disk_speed.clone(),
+            stop.clone(),
+        ));
+        let inner = Arc::new(Inner {
+            config,
+            raft_id: disk.raft_id,
+            raft,
+            channels,
+            dir: disk.dir,
+            stop,
+            membership_lock: tokio::sync::Mutex::new(()),
+            disk_speed,
+            scaler,
+            slots: Slots::default(),
+            leader_seen: AtomicBool::new(false),
+            leader_lost: AtomicBool::new(false),
+            watchers: Arc::default(),
+            process: ArcSwap::default(),
+            successor: watch::Sender::new(None),
+            joined: watch::Sender::new(String::new()),
+            replica,
+            log: disk.log,
+            writer: disk.writer,
+            metrics,
+            tasks: Mutex::new(vec![publishing]),
+        });
+        maintenance::update_election(&inner, &metrics::current(&inner.raft));
+        let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
+        let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
+        let timing = tokio::spawn(timers::run(Arc::clone(&inner)));
+        let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([
+            forming,
+            maintaining,
+            timing,
+            trimming,
+        ]);
+        Ok(inner)
+    })
 }

@@ -29,7 +29,6 @@ use crate::membership::{formation, join};
 use crate::metrics;
 use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
-use crate::replicated::Replicated;
 use crate::state::snapshot::{Received, SnapshotData};
 use crate::types::Types;
 
@@ -37,21 +36,21 @@ const OVERWRITTEN: &str = "it has committed entries that the leader has lost, be
     from older data. Addresses may be assigned twice: see \"Reverted nodes\" in docs/guides/maintenance.md";
 
 /// Created by `RaftNode::service`.
-pub struct RaftService<R: Replicated> {
-    inner: Arc<Inner<R>>,
+pub struct RaftService {
+    inner: Arc<Inner>,
 }
 
-impl<R: Replicated> RaftService<R> {
-    pub(crate) const fn new(inner: Arc<Inner<R>>) -> Self {
+impl RaftService {
+    pub(crate) const fn new(inner: Arc<Inner>) -> Self {
         Self { inner }
     }
 
-    fn gate<T>(&self, request: &Request<T>) -> Result<Gate<R>, Status> {
+    fn gate<T>(&self, request: &Request<T>) -> Result<Gate, Status> {
         Ok(Gate { caller: require_role(request, &[Role::Store])?, inner: Arc::clone(&self.inner) })
     }
 
     /// Acquires a stream slot for the caller. Fails while the disk is hung, since incoming messages would pile up.
-    fn slot(&self, gate: &Gate<R>, kind: StreamKind) -> Result<Slot, Status> {
+    fn slot(&self, gate: &Gate, kind: StreamKind) -> Result<Slot, Status> {
         if self.inner.disk_speed.is_hung() {
             let name = &self.inner.config.name;
             return Err(Status::unavailable(format!("the disk of `{name}` is not responding")));
@@ -62,12 +61,12 @@ impl<R: Replicated> RaftService<R> {
 }
 
 /// Decides which calls are admitted.
-struct Gate<R: Replicated> {
+struct Gate {
     caller: Caller,
-    inner: Arc<Inner<R>>,
+    inner: Arc<Inner>,
 }
 
-impl<R: Replicated> Gate<R> {
+impl Gate {
     /// Authorises a Raft protocol RPC.
     fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
         let call = call
@@ -149,10 +148,7 @@ fn append_request(message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest
     })
 }
 
-fn append_response<R: Replicated>(
-    inner: &Inner<R>,
-    result: StreamAppendResult<Types>,
-) -> v1::RaftAppendAnswer {
+fn append_response(inner: &Inner, result: StreamAppendResult<Types>) -> v1::RaftAppendAnswer {
     let result = match result {
         Ok(matched) => {
             AppendResult::Matched(v1::RaftMatched { log_id: matched.as_ref().map(codec::log_id_to) })
@@ -167,7 +163,7 @@ fn append_response<R: Replicated>(
     v1::RaftAppendAnswer {
         result: Some(result),
         write_ms: inner.scaler.own_ms(),
-        format: R::FORMAT,
+        format: inner.replica.format(),
         process,
         last,
         is_watched: Arc::strong_count(&inner.watchers) > 1,
@@ -175,9 +171,9 @@ fn append_response<R: Replicated>(
 }
 
 /// Decodes append requests until one is refused, and stores the reason in `refused`.
-fn appends<R: Replicated>(
+fn appends(
     messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
-    gate: Gate<R>,
+    gate: Gate,
     refused: Arc<Mutex<Option<Status>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static {
     stream::unfold((messages, gate, refused), |(mut messages, gate, refused)| async move {
@@ -192,9 +188,9 @@ fn appends<R: Replicated>(
 }
 
 /// Hands a stream of entries to openraft.
-fn entries<R: Replicated>(
-    inner: &Arc<Inner<R>>,
-    gate: Gate<R>,
+fn entries(
+    inner: &Arc<Inner>,
+    gate: Gate,
     messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
 ) -> AppendResponses {
     let refused = Arc::new(Mutex::new(None));
@@ -215,9 +211,9 @@ fn entries<R: Replicated>(
 
 /// Answers a heartbeat without waiting for the disk. openraft would first sync everything accepted earlier, but a
 /// heartbeat only checks that this node follows the caller, which is known as soon as openraft has processed it.
-async fn heartbeat<R: Replicated>(
-    inner: Arc<Inner<R>>,
-    gate: Gate<R>,
+async fn heartbeat(
+    inner: Arc<Inner>,
+    gate: Gate,
     message: v1::RaftAppendRequest,
 ) -> Result<v1::RaftAppendAnswer, Status> {
     let request = gate.check_append(message)?;
@@ -253,15 +249,16 @@ async fn heartbeat<R: Replicated>(
 }
 
 /// Loads a received snapshot in place of the current state, and hands it to openraft.
-async fn install<R: Replicated>(
-    inner: Arc<Inner<R>>,
+async fn install(
+    inner: Arc<Inner>,
     transfer::Incoming { vote, meta, staging }: transfer::Incoming,
 ) -> Result<v1::RaftSnapshotAnswer, Status> {
     let (last, mark) = (meta.last_log_id, StateMark::installed(&meta));
     inner.raft.with_state_machine(move |machine| machine.unload(last).boxed()).await.map_err(stopped)?;
     let installed = async {
+        let replica = Arc::clone(&inner.replica);
         let received =
-            transfer::blocking(&inner.stop, move || Received::prepare::<R>(staging, &mark)).await?;
+            transfer::blocking(&inner.stop, move || Received::prepare(&*replica, staging, &mark)).await?;
         let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(received) };
         inner.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)
     }
@@ -279,7 +276,7 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 }
 
 #[tonic::async_trait]
-impl<R: Replicated> RaftApi for RaftService<R> {
+impl RaftApi for RaftService {
     type AppendStream = AppendResponses;
 
     async fn append(

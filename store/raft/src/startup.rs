@@ -2,7 +2,7 @@
 //!
 //! Nothing is modified until the log's lock proves that no other process is using the directory.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::RaftDiskIdentity;
@@ -16,9 +16,8 @@ use crate::log::store::{Flushed, LogStore};
 use crate::network::channels::NodeChannels;
 use crate::network::probe;
 use crate::network::scaling::TimeoutScaler;
-use crate::replicated::Replicated;
+use crate::replica::{AnyReplica, LoadError};
 use crate::rocks::{self, DataDir, DiskError, LogDb, StateDb};
-use crate::state::snapshot::{self, LoadError};
 use crate::state::writer::{self, StateWriter};
 use crate::stop::Stop;
 
@@ -46,10 +45,10 @@ pub(crate) struct OpenedDir {
 }
 
 /// Opens the data directory. With `OnDamage::Rejoin`, unusable data is set aside first.
-pub(crate) async fn open<R: Replicated>(
+pub(crate) async fn open(
     config: &NodeConfig,
     connector: &Connector,
-    replica: &Arc<Mutex<R>>,
+    replica: &Arc<dyn AnyReplica>,
     stop: &Stop,
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
@@ -69,7 +68,7 @@ pub(crate) async fn open<R: Replicated>(
                     "damaged data was set aside; rejoining as an empty node"
                 );
             }
-            open_once(&config, &replica, &stop, &disk_speed)
+            open_once(&config, &*replica, &stop, &disk_speed)
         });
         async { opening.await.map_err(|error| StartError::Raft(error.to_string()))? }
     };
@@ -139,9 +138,9 @@ fn open_with_retry<T>(
     }
 }
 
-fn open_once<R: Replicated>(
+fn open_once(
     config: &NodeConfig,
-    replica: &Mutex<R>,
+    replica: &dyn AnyReplica,
     stop: &Stop,
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
@@ -175,15 +174,14 @@ fn open_once<R: Replicated>(
     // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
     check::verify_against_state(&db, (opened.purged, opened.last), &mark)
         .inspect_err(|_| opened.store.close())?;
-    let loaded =
-        snapshot::load::<R>(&state).inspect_err(|_| opened.store.close()).map_err(|error| match error {
-            LoadError::Disk(error) => damage(error),
-            LoadError::Restore(error) => error.into(),
-        })?;
-    snapshot::install_state(replica, loaded);
+    let loaded = replica.load(&state).inspect_err(|_| opened.store.close()).map_err(|error| match error {
+        LoadError::Disk(error) => damage(error),
+        LoadError::Restore(error) => error.into(),
+    })?;
+    replica.install(loaded);
     state.flush()?;
     flushed.raise(mark.applied.as_ref());
-    let side = replica.lock().unwrap_or_else(PoisonError::into_inner).side_record();
+    let side = replica.side_record();
     let writer = StateWriter::start(state, flushed, stop.clone(), side).map_err(|error| {
         DiskError::system("starting the state database writer thread", dir.root(), &error)
     })?;

@@ -82,7 +82,7 @@ struct Builder;
 
 /// Opens a log and a state machine in a temporary directory. With `synced`, the state machine does not wait for that
 /// log.
-fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Counter>) {
+fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
     let temporary = tempfile::tempdir().unwrap();
     let limits =
         DiskLimits { log_buffer_bytes: 1 << 20, state_buffer_bytes: 1 << 20, block_cache_bytes: 1 << 20 };
@@ -108,7 +108,7 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Counter
     );
     let mark = StateMark::default();
     let machine = ReplicatedStateMachine::new(
-        Arc::clone(&replica),
+        replica.clone(),
         mark,
         writer.clone(),
         dir,
@@ -119,8 +119,8 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Counter
     (Guard { _dir: temporary, replica, writer, log: log.clone() }, log, machine)
 }
 
-impl StoreBuilder<Types, LogStore, ReplicatedStateMachine<Counter>, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, LogStore, ReplicatedStateMachine<Counter>), StorageError<Types>> {
+impl StoreBuilder<Types, LogStore, ReplicatedStateMachine, Guard> for Builder {
+    async fn build(&self) -> Result<(Guard, LogStore, ReplicatedStateMachine), StorageError<Types>> {
         // The suite applies entries that were never appended.
         Ok(open(Some(u64::MAX)))
     }

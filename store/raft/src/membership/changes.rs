@@ -18,7 +18,6 @@ use crate::inner::Inner;
 use crate::metrics::{self, MemberMetrics, NodeMetrics, NodeRole};
 use crate::network::peers::reason_of;
 use crate::network::probe;
-use crate::replicated::Replicated;
 
 /// How long a call waits for another change to end.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,11 +54,7 @@ pub enum ChangeError {
 }
 
 /// Advances a change as far as possible. Returns whether anything changed, or would have in a dry run.
-pub(crate) async fn step<R: Replicated>(
-    inner: &Inner<R>,
-    change: &Change,
-    dry_run: bool,
-) -> (bool, Result<(), ChangeError>) {
+pub(crate) async fn step(inner: &Inner, change: &Change, dry_run: bool) -> (bool, Result<(), ChangeError>) {
     let Ok(_guard) = tokio::time::timeout(LOCK_TIMEOUT, inner.membership_lock.lock()).await else {
         return (false, Err(in_progress()));
     };
@@ -72,14 +67,14 @@ fn in_progress() -> ChangeError {
     ChangeError::Pending("a membership change is in progress".into())
 }
 
-struct Step<'a, R: Replicated> {
-    inner: &'a Inner<R>,
+struct Step<'a> {
+    inner: &'a Inner,
     status: NodeMetrics,
     dry_run: bool,
     changed: bool,
 }
 
-impl<R: Replicated> Step<'_, R> {
+impl Step<'_> {
     async fn run(&mut self, change: &Change) -> Result<(), ChangeError> {
         // A node elected during its own removal briefly remains leader afterwards.
         if self.status.role != NodeRole::Leader || !self.status.is_voter() {
@@ -282,7 +277,7 @@ impl<R: Replicated> Step<'_, R> {
 
 /// Preconditions. Each step probes the nodes again, because a node that was just killed still looks reachable in Raft's
 /// metrics.
-impl<R: Replicated> Step<'_, R> {
+impl Step<'_> {
     /// All incarnations of a name.
     fn incarnations(&self, name: &str) -> Vec<MemberMetrics> {
         self.status.members.iter().filter(|member| member.node.name == name).cloned().collect()

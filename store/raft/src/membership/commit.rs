@@ -7,14 +7,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::config::NodeAddress;
 use crate::inner::Inner;
-use crate::replicated::Replicated;
 
 /// Timeout of a membership change, after which the node must retry.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Changes the membership. The error says why the change is not committed.
-pub(crate) async fn commit_change<R: Replicated>(
-    inner: &Inner<R>,
+pub(crate) async fn commit_change(
+    inner: &Inner,
     changes: ChangeMembers<u64, NodeAddress>,
 ) -> Result<(), String> {
     match tokio::time::timeout(CHANGE_TIMEOUT, inner.raft.change_membership(changes, false)).await {
@@ -37,7 +36,7 @@ pub(crate) async fn commit_change<R: Replicated>(
 }
 
 /// Updates the roster from the committed membership, once that includes this node.
-pub(crate) fn update_roster<R: Replicated>(inner: &Inner<R>) {
+pub(crate) fn update_roster(inner: &Inner) {
     let stored = inner.raft.metrics().borrow_watched().committed_membership_config.clone();
     let membership = stored.membership();
     let Some(id) = stored.log_id().as_ref() else { return };

@@ -21,7 +21,6 @@ use crate::config::{Formation, NodeAddress};
 use crate::error::StartError;
 use crate::inner::Inner;
 use crate::network::probe::{ProbeResults, query_all};
-use crate::replicated::Replicated;
 use crate::{metrics, startup};
 
 /// How long a node that lists only itself waits for a call before bootstrapping. A leader retries at least once a
@@ -37,7 +36,7 @@ const NAME_CONFLICT_ROUNDS: u32 = 8;
 const REPLACED_ROUNDS: u32 = 2;
 
 /// Runs until the node stops.
-pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
+pub(crate) async fn run(inner: Arc<Inner>) {
     while inner.stop.reason().is_none() {
         find_cluster(&inner).await;
         watch_membership(&inner).await;
@@ -45,7 +44,7 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
 }
 
 /// Runs until this node is a voter, or stops it on a permanent error.
-async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
+async fn find_cluster(inner: &Inner) {
     let mut backoff = MIN_BACKOFF;
     let mut last_logged = String::new();
     let mut name_conflicts = 0;
@@ -94,7 +93,7 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
 ///
 /// Returns if this node ceases to be a voter. The entry that promoted it was then never committed, and it must
 /// rejoin.
-async fn watch_membership<R: Replicated>(inner: &Inner<R>) {
+async fn watch_membership(inner: &Inner) {
     // Announce this node's current address, in case the others have an old one.
     probe_others(inner).await;
     let mut rounds = 0;
@@ -124,7 +123,7 @@ async fn watch_membership<R: Replicated>(inner: &Inner<R>) {
 
 /// Probes all other nodes, and reports a cluster that has replaced this node's. Responses from other clusters become
 /// errors, since their memberships do not concern this node and their logs must never be mixed with its own.
-async fn probe_others<R: Replicated>(inner: &Inner<R>) -> ProbeResults {
+async fn probe_others(inner: &Inner) -> ProbeResults {
     let mut responses = query_all(&inner.channels).await;
     let own = inner.lineage().cluster_id;
     for (node, response) in &mut responses {
@@ -148,7 +147,7 @@ fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Optio
 
 /// Handles an RPC addressed to an earlier incarnation of this node, which shows that the caller's cluster has a
 /// member with this name.
-pub(crate) fn handle_stale_call<R: Replicated>(inner: &Inner<R>, call: &v1::RaftCall) {
+pub(crate) fn handle_stale_call(inner: &Inner, call: &v1::RaftCall) {
     let status = metrics::current(&inner.raft);
     if !status.is_voter() {
         inner.channels.roster().record_caller(&call.from_name, &call.from_address);
@@ -197,7 +196,7 @@ enum Round {
     NameConflict,
 }
 
-async fn probe_round<R: Replicated>(inner: &Inner<R>) -> Result<Round, String> {
+async fn probe_round(inner: &Inner) -> Result<Round, String> {
     let responses = probe_others(inner).await;
     let refused: Vec<String> = responses
         .iter()
@@ -238,8 +237,8 @@ async fn probe_round<R: Replicated>(inner: &Inner<R>) -> Result<Round, String> {
 }
 
 /// Handles the response of a member of an existing cluster.
-async fn join_existing<R: Replicated>(
-    inner: &Inner<R>,
+async fn join_existing(
+    inner: &Inner,
     node: &NodeAddress,
     response: &v1::RaftProbeAnswer,
 ) -> Result<Round, String> {
@@ -263,7 +262,7 @@ async fn join_existing<R: Replicated>(
 }
 
 /// Sends a join request to the leader. An error is fatal for this node.
-async fn request_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) -> Result<Round, String> {
+async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, String> {
     let leader = NodeAddress { name: leader.name.clone(), address: leader.address.clone() };
     let (name, address) = (inner.config.name.clone(), inner.channels.inner.address.clone());
     let request = v1::RaftJoinRequest {
@@ -296,8 +295,8 @@ async fn request_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) 
 }
 
 /// Called when no other node reports a cluster to join.
-async fn bootstrap_or_wait<R: Replicated>(
-    inner: &Inner<R>,
+async fn bootstrap_or_wait(
+    inner: &Inner,
     responses: &ProbeResults,
     refused: &[String],
 ) -> Result<Round, String> {

@@ -20,13 +20,12 @@ use crate::config::NodeAddress;
 use crate::inner::Inner;
 use crate::metrics::{self, NodeRole};
 use crate::network::probe;
-use crate::replicated::Replicated;
 
 /// An incarnation seen within this time may be alive even if it does not respond now.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(2);
 
 /// Advances `node` one step towards becoming a voter.
-pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember, has_data: bool) -> Outcome {
+pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -> Outcome {
     if node.raft_id == 0 {
         return Outcome::Refused(format!("the join request from `{}` has no Raft ID", node.name));
     }
@@ -123,8 +122,8 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
 }
 
 /// Responds to a node that only an administrator can add.
-async fn reject_non_member<R: Replicated>(
-    inner: &Inner<R>,
+async fn reject_non_member(
+    inner: &Inner,
     node: &v1::RaftMember,
     was_removed: bool,
     has_data: bool,
@@ -150,8 +149,8 @@ enum Liveness {
 }
 
 /// Checks whether an incarnation is still running: it responds with its Raft ID, or was seen recently.
-async fn check_liveness<R: Replicated>(
-    inner: &Inner<R>,
+async fn check_liveness(
+    inner: &Inner,
     raft_id: u64,
     node: &NodeAddress,
     seen_ago: Option<Duration>,

@@ -14,8 +14,9 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 use crate::codec::{self, CodecError};
+use crate::replica::LoadError;
 use crate::rocks::{DataDir, DiskError, DiskLimits};
-use crate::state::snapshot::{Checkpoint, LoadError, StagingDb};
+use crate::state::snapshot::{Checkpoint, StagingDb};
 use crate::stop::Stop;
 use crate::types::{SnapshotMeta, Vote};
 

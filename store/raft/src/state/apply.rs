@@ -1,4 +1,4 @@
-//! Implements openraft's state machine: applies committed entries to a [`Replicated`], and builds and installs
+//! Implements openraft's state machine: applies committed entries to the replica, and builds and installs
 //! snapshots.
 //!
 //! Each entry is applied once, and only after it is durable in this node's log. Snapshots are installed atomically,
@@ -17,12 +17,12 @@ use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 
 use super::fetches::Fetches;
-use super::snapshot::{self, Checkpoint, LoadError, Received, SnapshotData, StagingDb};
+use super::snapshot::{self, Checkpoint, Received, SnapshotData, StagingDb};
 use super::writer::StateWriter;
 use crate::codec::StateMark;
 use crate::config::NodeAddress;
 use crate::log::synced::Synced;
-use crate::replicated::Replicated;
+use crate::replica::{AnyReplica, LoadError};
 use crate::rocks::{DataDir, DiskError, DiskLimits};
 use crate::types::{
     ApplyResponse, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types,
@@ -55,9 +55,9 @@ impl Disk {
     }
 }
 
-/// Adapts a [`Replicated`] to openraft's state machine trait.
-pub(crate) struct ReplicatedStateMachine<R> {
-    replica: Arc<Mutex<R>>,
+/// Adapts the replica to openraft's state machine trait.
+pub(crate) struct ReplicatedStateMachine {
+    replica: Arc<dyn AnyReplica>,
     mark: StateMark,
     is_unloaded: bool,
     disk: Disk,
@@ -65,10 +65,10 @@ pub(crate) struct ReplicatedStateMachine<R> {
     fetches: Arc<Fetches>,
 }
 
-impl<R: Replicated> ReplicatedStateMachine<R> {
+impl ReplicatedStateMachine {
     /// `replica` must already be loaded with the state at `mark`.
     pub(crate) fn new(
-        replica: Arc<Mutex<R>>,
+        replica: Arc<dyn AnyReplica>,
         mark: StateMark,
         writer: StateWriter,
         dir: Arc<DataDir>,
@@ -85,7 +85,7 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
         if self.is_unloaded || last <= self.mark.applied {
             return;
         }
-        let old = self.replica.lock().unwrap_or_else(PoisonError::into_inner).unload();
+        let old = self.replica.unload();
         self.is_unloaded = old.is_some();
         drop(tokio::task::spawn_blocking(move || drop(old)).await);
     }
@@ -93,14 +93,14 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
     /// Undoes [`Self::unload`], unless a snapshot has been installed since.
     pub(crate) async fn ensure_loaded(&mut self) -> Result<(), io::Error> {
         if self.is_unloaded {
-            let writer = self.disk.writer.clone();
-            let load = move || -> Result<R::State, io::Error> {
+            let (replica, writer) = (Arc::clone(&self.replica), self.disk.writer.clone());
+            let load = move || -> Result<_, io::Error> {
                 let db =
                     writer.current_db()?.ok_or_else(|| io::Error::other("the state database is closed"))?;
-                Ok(snapshot::load::<R>(&db)?)
+                Ok(replica.load(&db)?)
             };
             let state = blocking(load).await?;
-            snapshot::install_state(&self.replica, state);
+            self.replica.install(state);
             self.is_unloaded = false;
         }
         Ok(())
@@ -108,7 +108,7 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
 
     /// Replaces the whole state with a snapshot. Blocks.
     fn install(
-        replica: &Mutex<R>,
+        replica: &dyn AnyReplica,
         disk: &Disk,
         mark: &StateMark,
         data: SnapshotData,
@@ -117,19 +117,12 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
             SnapshotData::Received(received) => received,
             SnapshotData::Checkpoint(checkpoint) => {
                 let copy = StagingDb::copy_of(&checkpoint.open()?, disk.dir.new_state(), &disk.limits)?;
-                Received::prepare::<R>(copy, mark)?
+                Received::prepare(replica, copy, mark)?
             }
-        };
-        let Ok(state) = received.state.downcast::<R::State>() else {
-            return Err(LoadError::Disk(DiskError::Other {
-                operation: "installing a snapshot",
-                path: disk.dir.root().to_owned(),
-                detail: "the snapshot contains a different type of state machine".into(),
-            }));
         };
         let db = received.staging.keep();
         disk.dir.switch_to(db.path())?;
-        snapshot::install_state(replica, *state);
+        replica.install(received.state);
         let old = disk.writer.replace(db, mark);
         if let Some(old) = old {
             let old_path = old.path().to_owned();
@@ -141,7 +134,7 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
     }
 }
 
-impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
+impl RaftStateMachine<Types> for ReplicatedStateMachine {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -164,13 +157,8 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
                     (ApplyResponse::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
-                    let mut replica = self.replica.lock().map_err(|_| {
-                        io::Error::other(
-                            "the state machine panicked while it was locked; its state cannot be trusted",
-                        )
-                    })?;
-                    let applied = replica.apply(id.index, id.leader_id.term, &payload.0);
-                    (ApplyResponse::of(applied.outcome), applied.rows)
+                    let applied = self.replica.apply(id.index, id.leader_id.term, &payload.0)?;
+                    (applied.outcome, applied.rows)
                 }
             };
             self.mark.applied = Some(id);
@@ -198,7 +186,7 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
     ) -> Result<(), io::Error> {
         let mark = StateMark::installed(meta);
         let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
-        blocking(move || Self::install(&replica, &disk, &new, snapshot)).await?;
+        blocking(move || Self::install(&*replica, &disk, &new, snapshot)).await?;
         (self.mark, self.is_unloaded) = (mark, false);
         Ok(())
     }

@@ -1,18 +1,16 @@
-//! Snapshots, each a [`StateDb`] in its own directory, and loading the state machine from them.
+//! Snapshots, each a [`StateDb`] in its own directory.
 //!
 //! A received snapshot is installed only when complete. A directory is removed when its last reference is dropped,
 //! unless it was installed.
 
-use std::any::Any;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use leasehold_proto::v1::RaftSnapshotRow;
-use leasehold_store_core::row::RowError;
 
 use crate::codec::StateMark;
-use crate::replicated::Replicated;
+use crate::replica::{AnyReplica, AnyState, LoadError};
 use crate::rocks::{DiskError, DiskLimits, StateDb};
 use crate::types::SnapshotMeta;
 
@@ -29,18 +27,19 @@ pub(crate) enum SnapshotData {
 pub(crate) struct Received {
     /// The rows and their mark, already synced.
     pub(crate) staging: StagingDb,
-    /// The [`Replicated::State`] loaded from these rows.
-    pub(crate) state: Box<dyn Any + Send>,
+    /// The state loaded from these rows.
+    pub(crate) state: AnyState,
 }
 
 impl Received {
     /// Writes the mark and loads the state. Blocks.
-    pub(crate) fn prepare<R: Replicated>(
+    pub(crate) fn prepare(
+        replica: &dyn AnyReplica,
         mut staging: StagingDb,
         mark: &StateMark,
     ) -> Result<Self, LoadError> {
         staging.finish(mark)?;
-        let state = Box::new(load::<R>(&staging.db)?);
+        let state = replica.load(&staging.db)?;
         Ok(Self { staging, state })
     }
 }
@@ -158,38 +157,4 @@ pub(crate) fn remove(path: &Path) {
             "cannot remove an unused directory; will retry at the next start"
         );
     }
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum LoadError {
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-    #[error("cannot rebuild the state machine from the stored rows: {0}")]
-    Restore(#[from] RowError),
-}
-
-impl From<LoadError> for std::io::Error {
-    fn from(error: LoadError) -> Self {
-        match error {
-            LoadError::Disk(error) => error.into(),
-            LoadError::Restore(_) => Self::new(std::io::ErrorKind::InvalidData, error),
-        }
-    }
-}
-
-/// Loads the state from the rows of `db`. Blocks.
-pub(crate) fn load<R: Replicated>(db: &StateDb) -> Result<R::State, LoadError> {
-    let (mut state, mut rows) = (R::State::default(), db.rows()?);
-    while let Some((key, value)) = rows.read()? {
-        R::load(&mut state, key, value)?;
-    }
-    R::finish_loading(&mut state);
-    Ok(state)
-}
-
-/// Replaces the state completely, so a poisoned lock does not matter.
-pub(crate) fn install_state<R: Replicated>(replica: &Mutex<R>, state: R::State) {
-    let old = replica.lock().unwrap_or_else(PoisonError::into_inner).replace(state);
-    // Dropping a large state is slow and would block openraft.
-    drop(tokio::task::spawn_blocking(move || drop(old)));
 }

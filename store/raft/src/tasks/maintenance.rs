@@ -17,7 +17,6 @@ use crate::clock;
 use crate::inner::Inner;
 use crate::membership::commit::{commit_change, update_roster};
 use crate::metrics::{self, NodeMetrics, NodeRole};
-use crate::replicated::Replicated;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before retrying a leadership transfer.
@@ -30,7 +29,7 @@ fn is_recent(seen_ago: Option<Duration>) -> bool {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
+pub(crate) async fn run(inner: Arc<Inner>) {
     let (mut peer_monitor, mut leader_monitor) = (PeerMonitor::default(), LeaderMonitor::default());
     let mut stale_learners = StaleLearners::default();
     let mut hung_since = None;
@@ -73,7 +72,7 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
     }
 }
 
-pub(crate) fn update_election<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics) {
+pub(crate) fn update_election(inner: &Inner, status: &NodeMetrics) {
     let voters = status.members.iter().filter(|member| member.voter);
     let committed = status.committed.max(status.applied).unwrap_or(0);
     let mut election = inner.channels.election();
@@ -83,7 +82,7 @@ pub(crate) fn update_election<R: Replicated>(inner: &Inner<R>, status: &NodeMetr
     }
 }
 
-fn log_disk_status<R: Replicated>(inner: &Inner<R>, since: &mut Option<Instant>, hung_for: Option<Duration>) {
+fn log_disk_status(inner: &Inner, since: &mut Option<Instant>, hung_for: Option<Duration>) {
     let path = inner.dir.root().display();
     match (hung_for, *since) {
         (Some(duration), None) => {
@@ -113,7 +112,7 @@ fn log_disk_status<R: Replicated>(inner: &Inner<R>, since: &mut Option<Instant>,
 
 /// Transfers leadership to the most up-to-date reachable voter. openraft notifies the other nodes that the leader
 /// lease has ended.
-async fn transfer_leadership<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics) {
+async fn transfer_leadership(inner: &Inner, status: &NodeMetrics) {
     let target = status
         .members
         .iter()
@@ -133,7 +132,7 @@ async fn transfer_leadership<R: Replicated>(inner: &Inner<R>, status: &NodeMetri
 
 /// Cleans up after a failed leader: leaves joint consensus, and removes earlier incarnations of a rejoined node. That
 /// node requests neither, since it is already a voter.
-async fn settle_members<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics, stale: BTreeSet<u64>) {
+async fn settle_members(inner: &Inner, status: &NodeMetrics, stale: BTreeSet<u64>) {
     let is_joint = {
         let receiver = inner.raft.metrics();
         let metrics = receiver.borrow_watched();

@@ -7,15 +7,14 @@ use tokio::sync::watch;
 use crate::log::disk_speed::DiskSpeed;
 use crate::metrics::{NodeMetrics, NodeRole};
 use crate::network::channels::NodeChannels;
-use crate::replicated::Replicated;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::stop::Stop;
 use crate::types::Types;
 
 /// Publishes metrics until Raft stops. A leader with a hung disk is reported as a follower, because openraft may
 /// itself be blocked on the disk and not notice a new leader.
-pub(crate) async fn run<R: Replicated>(
-    raft: Raft<Types, ReplicatedStateMachine<R>>,
+pub(crate) async fn run(
+    raft: Raft<Types, ReplicatedStateMachine>,
     sender: watch::Sender<NodeMetrics>,
     channels: NodeChannels,
     disk_speed: DiskSpeed,

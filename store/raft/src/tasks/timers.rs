@@ -10,10 +10,9 @@ use openraft::{Instant, ServerState};
 
 use crate::clock::{self, RaftInstant};
 use crate::inner::Inner;
-use crate::replicated::Replicated;
 
 /// Runs until the node stops.
-pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
+pub(crate) async fn run(inner: Arc<Inner>) {
     let mut server = inner.raft.server_metrics();
     let started = RaftInstant::now();
     loop {
@@ -31,7 +30,7 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
 }
 
 /// Sends heartbeats unless every follower has acknowledged a recent message. Returns when the next ones may be due.
-async fn heartbeat_if_due<R: Replicated>(inner: &Inner<R>) -> RaftInstant {
+async fn heartbeat_if_due(inner: &Inner) -> RaftInstant {
     let (now, interval) = (RaftInstant::now(), inner.config.timing.heartbeat);
     let oldest = {
         let receiver = inner.raft.metrics();
@@ -50,7 +49,7 @@ async fn heartbeat_if_due<R: Replicated>(inner: &Inner<R>) -> RaftInstant {
 
 /// When the leader's lease ends, if it is running. The election timeout starts only then. A vote that was loaded from
 /// disk, before `started`, has no lease.
-async fn lease_end<R: Replicated>(inner: &Inner<R>, started: RaftInstant) -> Option<RaftInstant> {
+async fn lease_end(inner: &Inner, started: RaftInstant) -> Option<RaftInstant> {
     let contact = inner
         .raft
         .with_raft_state(|state| if state.vote_ref().committed { state.vote_last_modified() } else { None });

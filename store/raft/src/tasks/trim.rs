@@ -11,12 +11,11 @@ use std::time::Duration;
 
 use crate::inner::Inner;
 use crate::metrics::{self, NodeMetrics, NodeRole};
-use crate::replicated::Replicated;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs until the node stops. A snapshot may be postponed while another node is fetching one.
-pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
+pub(crate) async fn run(inner: Arc<Inner>) {
     let trigger = inner.raft.trigger();
     let (mut requested, mut logged) = (None, None);
     // These calls fail only when Raft has stopped, which is reported elsewhere.
@@ -40,7 +39,7 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
 }
 
 /// Ends the append streams that hold up a purge. Raft then sends those followers a snapshot.
-fn drop_slow_followers<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics, upto: u64, should_log: bool) {
+fn drop_slow_followers(inner: &Inner, status: &NodeMetrics, upto: u64, should_log: bool) {
     let slow = status.members.iter().filter(|member| member.matched < Some(upto));
     inner.channels.inner.peers.too_slow.send_replace(slow.clone().map(|member| member.raft_id).collect());
     for member in slow.filter(|member| should_log && member.is_reachable()) {

@@ -1,0 +1,104 @@
+//! The state machine behind a trait object. With a type parameter instead, openraft would be compiled again in every
+//! crate and test binary that starts a node.
+
+use std::any::Any;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use leasehold_proto::v1::RaftLineage;
+use leasehold_store_core::row::RowError;
+
+use crate::replicated::{AppliedEntry, Replicated, SideRecord};
+use crate::rocks::{DiskError, StateDb};
+use crate::types::ApplyResponse;
+
+/// A [`Replicated::State`].
+pub(crate) type AnyState = Box<dyn Any + Send>;
+
+/// A [`Replicated`] and its lock.
+pub(crate) trait AnyReplica: Send + Sync {
+    fn format(&self) -> u32;
+
+    fn apply(&self, log_index: u64, term: u64, payload: &[u8]) -> io::Result<AppliedEntry<ApplyResponse>>;
+
+    /// Builds a state from the rows of `db`, without the lock. Blocks.
+    fn load(&self, db: &StateDb) -> Result<AnyState, LoadError>;
+
+    /// Replaces the state with one from [`Self::load`], so a poisoned lock does not matter.
+    fn install(&self, state: AnyState);
+
+    fn unload(&self) -> Option<AnyState>;
+
+    fn lineage(&self) -> RaftLineage;
+
+    fn invites(&self, name: &str) -> bool;
+
+    fn side_record(&self) -> Option<Arc<dyn SideRecord>>;
+}
+
+fn lock<R>(replica: &Mutex<R>) -> MutexGuard<'_, R> {
+    replica.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<R: Replicated> AnyReplica for Mutex<R> {
+    fn format(&self) -> u32 {
+        R::FORMAT
+    }
+
+    fn apply(&self, log_index: u64, term: u64, payload: &[u8]) -> io::Result<AppliedEntry<ApplyResponse>> {
+        let mut replica = self.lock().map_err(|_| {
+            io::Error::other("the state machine panicked while it was locked; its state cannot be trusted")
+        })?;
+        let AppliedEntry { outcome, rows } = replica.apply(log_index, term, payload);
+        Ok(AppliedEntry { outcome: ApplyResponse::of(outcome), rows })
+    }
+
+    fn load(&self, db: &StateDb) -> Result<AnyState, LoadError> {
+        let (mut state, mut rows) = (R::State::default(), db.rows()?);
+        while let Some((key, value)) = rows.read()? {
+            R::load(&mut state, key, value)?;
+        }
+        R::finish_loading(&mut state);
+        Ok(Box::new(state))
+    }
+
+    fn install(&self, state: AnyState) {
+        let state = state.downcast().expect("a node has one replica, whose `load` built this state");
+        let old = lock(self).replace(*state);
+        // Dropping a large state is slow and would block openraft.
+        drop(tokio::task::spawn_blocking(move || drop(old)));
+    }
+
+    fn unload(&self) -> Option<AnyState> {
+        Some(Box::new(lock(self).unload()?))
+    }
+
+    fn lineage(&self) -> RaftLineage {
+        lock(self).lineage()
+    }
+
+    fn invites(&self, name: &str) -> bool {
+        lock(self).invites(name)
+    }
+
+    fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
+        lock(self).side_record()
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoadError {
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error("cannot rebuild the state machine from the stored rows: {0}")]
+    Restore(#[from] RowError),
+}
+
+impl From<LoadError> for io::Error {
+    fn from(error: LoadError) -> Self {
+        match error {
+            LoadError::Disk(error) => error.into(),
+            LoadError::Restore(_) => Self::new(io::ErrorKind::InvalidData, error),
+        }
+    }
+}
