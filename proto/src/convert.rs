@@ -34,7 +34,7 @@ pub enum ConvertError {
     Network(String),
 }
 
-pub(crate) fn required<T>(field: Option<T>, name: &'static str) -> Result<T, ConvertError> {
+pub fn required<T>(field: Option<T>, name: &'static str) -> Result<T, ConvertError> {
     field.ok_or(ConvertError::Missing(name))
 }
 
@@ -58,6 +58,7 @@ pub fn prefix(raw: &v1::Prefix) -> Result<Prefix, ConvertError> {
 }
 
 /// Converts an enum to and from the Protobuf enum with the same variant names. The extra "unset" value is an error.
+#[macro_export]
 macro_rules! convert_enum {
     ($name:ident: $($value:ident),+) => {
         impl From<$name> for v1::$name {
@@ -80,7 +81,7 @@ macro_rules! convert_enum {
         }
     };
 }
-pub(crate) use convert_enum;
+pub use convert_enum;
 
 convert_enum!(IaKind: Na, Pd);
 
@@ -123,5 +124,20 @@ impl TryFrom<&v1::BindingKey> for BindingKey {
             kind: raw.kind.try_into()?,
             iaid: Iaid(raw.iaid),
         })
+    }
+}
+
+impl From<(u128, u128)> for v1::AddressSpan {
+    fn from((first, last): (u128, u128)) -> Self {
+        Self { first: first.to_be_bytes().to_vec(), last: last.to_be_bytes().to_vec() }
+    }
+}
+
+impl TryFrom<&v1::AddressSpan> for (u128, u128) {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::AddressSpan) -> Result<Self, ConvertError> {
+        let (first, last) = (address(&raw.first, "span.first")?, address(&raw.last, "span.last")?);
+        Ok((first.min(last), first.max(last)))
     }
 }

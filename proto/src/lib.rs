@@ -1,9 +1,8 @@
-//! Types and rules shared by the store and the frontends, without I/O.
+//! The Protobuf messages and the basic types that they carry, without I/O.
 //!
-//! Start with [`types`] and [`time`] for the vocabulary, then [`session`] for the protocol between a frontend and the
-//! store. [`v1`] has the generated Protobuf messages, which are validated when they are converted to the other types
-//! (see [`convert`]). [`network`], [`options`] and [`expression`] make up the network configuration, and [`lifetimes`]
-//! has the arithmetic of R3 and R4.
+//! Start with [`types`] and [`time`] for the vocabulary, then [`lease`]. [`v1`] has the generated messages, which are
+//! validated when they are converted to the other types (see [`convert`]). [`lifetimes`] has the arithmetic of R3 and
+//! R4. `leasehold_model` builds on this crate.
 
 #![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -13,23 +12,16 @@ mod api_reference;
 mod compatibility;
 pub mod convert;
 pub mod event;
-pub mod expression;
 pub mod frontend_level;
 pub mod histogram;
-pub mod host;
 pub mod lease;
 pub mod lifetimes;
-pub mod line;
-pub mod lookup;
-pub mod network;
-pub mod options;
-pub mod pool;
+mod message_methods;
 pub mod process;
 pub mod reconfigure;
 mod redact;
 pub mod registration;
 pub mod sabotage;
-pub mod session;
 pub mod sharded_table;
 pub mod sorted_table;
 pub mod time;

@@ -84,7 +84,7 @@ impl Timers {
 
     /// Converts configured values, where 0 selects the default.
     #[must_use]
-    pub(crate) fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
+    pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
         let or = |value: u32, default: u16| {
             if value == 0 { default } else { u16::try_from(value).unwrap_or(1000) }
         };

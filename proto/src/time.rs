@@ -113,7 +113,7 @@ impl Lifetime {
     /// 0xffffffff on the wire.
     pub const INFINITE: Self = Self(u32::MAX);
     /// The longest finite lifetime.
-    pub(crate) const FINITE_MAX: Self = Self(u32::MAX - 1);
+    pub const FINITE_MAX: Self = Self(u32::MAX - 1);
 
     /// Converts from seconds, where 0xffffffff is infinity.
     #[must_use]

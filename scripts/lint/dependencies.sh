@@ -18,7 +18,7 @@ forbid() {
     done
 }
 
-pure=(leasehold-{proto,store-core,frontend-core,sim})
+pure=(leasehold-{proto,model,store-core,frontend-core,sim})
 forbid normal,build,dev 'tokio|tonic|openraft|rocksdb' "${pure[@]}"
 forbid normal 'tracing|socket2|nix' "${pure[@]}"
 forbid normal,build,dev 'leasehold-frontend.*' 'leasehold-store*'

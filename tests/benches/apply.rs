@@ -4,8 +4,8 @@
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
+use leasehold_model::session::{RangeRequest, SessionBatch};
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData, UpdateKind};
-use leasehold_proto::session::{RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, UpdateSeq,
@@ -58,7 +58,7 @@ impl World {
             }],
             ..Default::default()
         };
-        leasehold_proto::network::fill_defaults(&mut network);
+        leasehold_model::network::fill_defaults(&mut network);
         let bootstrap = Bootstrap {
             id: ClusterId(1),
             cluster: "berlin".into(),

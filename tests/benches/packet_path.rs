@@ -8,9 +8,9 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_frontend_core::engine::overload::{Arrival, Bounds, OverloadQueue};
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
-use leasehold_proto::network::{Network, fill_defaults};
-use leasehold_proto::session::{
+use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::network::{Network, fill_defaults};
+use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};

@@ -1,6 +1,6 @@
 //! Sends a search to the store.
 
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_proto::{convert, v1};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use leasehold_common::exit::{ExitKind, Failure};
-use leasehold_proto::network::add_frontend;
+use leasehold_model::network::add_frontend;
 use leasehold_proto::v1;
 
 use crate::network::{as_file, fetch_version};

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddr
 
 use leasehold_common::exit::Failure;
 use leasehold_config::address::is_loopback;
-use leasehold_proto::network::Link;
+use leasehold_model::network::Link;
 use leasehold_proto::types::Prefix;
 
 use super::arguments::JoinCommand;

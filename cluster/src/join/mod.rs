@@ -15,7 +15,7 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, progress, runtime};
 use leasehold_config::PACKAGE_DIR;
 use leasehold_frontend::io::InterfaceName;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::tls;

@@ -9,7 +9,7 @@ use leasehold_frontend::process::FrontendMetrics;
 use leasehold_frontend_core::codec::{Discard, MessageKind};
 use leasehold_frontend_core::engine::Cause;
 use leasehold_frontend_core::engine::budget::{PoolBudget, StoreReachability};
-use leasehold_proto::session::UpdateRefusal;
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto_grpc::process::CertificateHealth;
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;

@@ -1,8 +1,8 @@
 //! A store node's health and metrics.
 
 use leasehold_client::health::{Code, Severity, Snapshot, assess};
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::v1::{HookInfo, LookupInfo};
 use leasehold_store::{ClusterMetrics, StoreHandle, StoreMetrics};
 use leasehold_store_core::machine::{Counters, NameCounts};

@@ -1,7 +1,7 @@
 //! Encodes leasequery responses (LQ-04, LQ-05, LQ-07; RFC 5007 §4.4, RFC 5460 §5.2).
 
+use leasehold_model::options::encode_name;
 use leasehold_proto::convert;
-use leasehold_proto::options::encode_name;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HeldLease};
 

@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::{Duid, FrontendId, Prefix};
 use leasehold_proto_grpc::feed::Feed;
 use leasehold_proto_grpc::tls::TlsFiles;

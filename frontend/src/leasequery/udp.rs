@@ -8,7 +8,7 @@ use leasehold_frontend_core::codec::options::OptionBudget;
 use leasehold_frontend_core::codec::wire::{CLIENT_PORT, msg, status};
 use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
 use leasehold_frontend_core::engine::overload::type_of;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1::{HeldLease, LeaseSelection};
 use leasehold_proto_grpc::feed::FeedError;
 use tokio::runtime::Handle;

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use leasehold_frontend_core::engine::Interface;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto_grpc::tls::Security;
 use serde::Serialize;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 use leasehold_frontend_core::engine::leases::{Notification, PAUSE_MAX};
 use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet, ReplySink, ReplyTo};
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::ProcessInfo;
 use tokio::sync::{mpsc, watch};

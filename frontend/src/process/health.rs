@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold_proto::session::InterfaceHealth as ReportedHealth;
+use leasehold_model::session::InterfaceHealth as ReportedHealth;
 use leasehold_proto::time::LocalTime;
 
 use crate::io::{InterfaceHealth, InterfaceState};

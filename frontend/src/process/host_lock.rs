@@ -8,7 +8,7 @@
 //! The file must outlive the process (see `lock_path`) and be on a local file system, because a network file system
 //! can drop a live process's lock. Cloning a running machine can make the proof wrong.
 
-use leasehold_proto::session::HostProof;
+use leasehold_model::session::HostProof;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::statfs::{AFS_SUPER_MAGIC, FsType, NFS_SUPER_MAGIC, SMB_SUPER_MAGIC, fstatfs};
 use nix::unistd::geteuid;

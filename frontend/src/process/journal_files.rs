@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use leasehold_frontend_core::engine::Engine;
 use leasehold_frontend_core::engine::leases::{self, JOURNAL_LEN_MAX, JournalWrite, WorkingSetWrite};
-use leasehold_proto::session::HostProof;
+use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LinkId;
 

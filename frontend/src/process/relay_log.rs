@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use nix::net::if_::if_indextoname;
 
 use leasehold_frontend_core::engine::{IgnoreReason, IgnoredRelay, Interface, RelayRefusal};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::time::{LocalTime, format_millis};
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 

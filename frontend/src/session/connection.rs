@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
+use leasehold_model::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::members;
@@ -333,7 +333,7 @@ fn with_causes(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_proto::session::{BatchOutcome, SessionBatch, StreamEntry};
+    use leasehold_model::session::{BatchOutcome, SessionBatch, StreamEntry};
     use leasehold_proto::time::ClusterTime;
     use leasehold_proto::types::{Epoch, LogIndex};
 

@@ -4,7 +4,7 @@
 //! preserves order, with [`FromSession::Connected`] before a connection's first message and
 //! [`FromSession::Disconnected`] after its last. Each entry wakes the packet thread.
 
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::io::Waker;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use leasehold_proto::session::RefusalReason;
+use leasehold_model::session::RefusalReason;
 use leasehold_proto::time::format_millis;
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::tls::Security;

@@ -2,7 +2,7 @@
 //!
 //! A lease is one address or prefix in a binding, with its lifetimes and state. Every update is about one lease.
 
-pub(crate) mod direct;
+pub mod direct;
 mod extra;
 mod filter;
 mod numbers;

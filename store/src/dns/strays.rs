@@ -9,8 +9,8 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use hickory_proto::rr::{Name, RData, Record};
+use leasehold_model::network::Network;
 use leasehold_proto::convert;
-use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::{Command, NAMES_PER_BATCH};

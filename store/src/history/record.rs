@@ -1,7 +1,7 @@
 //! Converts a state machine change into a history record, with names and wall-clock times.
 
+use leasehold_model::network::Network;
 use leasehold_proto::lease::LeaseExtra;
-use leasehold_proto::network::Network;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LogIndex, Prefix};

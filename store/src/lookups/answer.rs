@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
-use leasehold_proto::host::{Host, HostKey, KeyField};
+use leasehold_model::host::{Host, HostKey, KeyField};
+use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::network::Network;
+use leasehold_model::network::names::check_hostname;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::lookup::AnswerKeys;
-use leasehold_proto::network::Network;
-use leasehold_proto::network::names::check_hostname;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_store_core::machine::Machine;
 
 use super::answer::{self, NAME_PREFIX};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::host::{Access, Host};
-use leasehold_proto::lookup::AnswerKeys;
+use leasehold_model::host::{Access, Host};
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HostChange, LookupOutcome};
 use leasehold_store_core::machine::Machine;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use leasehold_proto::host::Host;
-use leasehold_proto::host::HostName;
-use leasehold_proto::network::Network;
+use leasehold_model::host::Host;
+use leasehold_model::host::HostName;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use tokio::time::{Instant, sleep};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use leasehold_proto::host::{Host, HostKey};
-use leasehold_proto::lookup::AnswerKeys;
+use leasehold_model::host::{Host, HostKey};
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, LookupOutcome};
 use tokio::sync::Semaphore;

@@ -6,8 +6,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::host::HostKey;
-use leasehold_proto::lookup::AnswerKeys;
+use leasehold_model::host::HostKey;
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, LookupOutcome};
 use leasehold_store_core::manager::ConnectionId;

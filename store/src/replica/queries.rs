@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::host::HostKey;
-use leasehold_proto::lookup::AnswerKeys;
-use leasehold_proto::network::Link;
+use leasehold_model::host::HostKey;
+use leasehold_model::lookup::{AnswerKeys, is_for_port, port_of_query};
+use leasehold_model::network::Link;
 use leasehold_proto::v1::{self, LookupOutcome};
 use leasehold_store_core::manager::ConnectionId;
 use prost::Message;
@@ -52,7 +52,7 @@ impl Replica {
         // While the lookup is pending, the reservations of a stored answer may not have started yet.
         if queue.waiters(&key).is_none() {
             let own = stored.filter(|answer| answer.duid == query.duid);
-            if own.is_some_and(|answer| answer.is_for_port(&query.port())) {
+            if own.is_some_and(|answer| is_for_port(answer, &port_of_query(&query))) {
                 return Some(LookupResult::new(LookupOutcome::Accepted, ""));
             }
             // An acceptance is repeated only to the other routers of a line.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::auto::configured_name;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, FrontendActivity};

@@ -2,8 +2,8 @@
 //!
 //! Outputs are dispatched under the lock that produced them, so each connection's messages stay in order.
 
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::event::ELECTED;
-use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::types::FrontendId;

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::types::{Duid, LinkId, Prefix};

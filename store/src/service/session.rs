@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
-use leasehold_proto::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
+use leasehold_model::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;

@@ -2,16 +2,16 @@
 //! unacknowledged batches and follows the leader.
 
 use super::cluster::{Cluster, TIMEOUT};
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::{HostEvent, Reservation};
-use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
-use leasehold_proto::network::Network;
-use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
-use leasehold_proto::registration::Registration;
-use leasehold_proto::session::{
+use leasehold_model::host::{HostEvent, Reservation};
+use leasehold_model::network::Network;
+use leasehold_model::session::{
     BatchOutcome, FromStore, Heartbeat, Hello, RangeRequest, RefusalReason, Refused, SessionBatch,
     StoreEvent, ToStore, Welcome,
 };
+use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
+use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
+use leasehold_proto::registration::Registration;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::trace::TraceFilter;
 use leasehold_proto::types::{

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::session::{RangeRequest, RefusalReason};
+use leasehold_model::session::{RangeRequest, RefusalReason};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_store::{RestoreFrom, export};

@@ -3,7 +3,7 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, TIMEOUT, addresses, network};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::session::RefusalReason;
+use leasehold_model::session::RefusalReason;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::admin_client::AdminClient;

@@ -3,7 +3,7 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network, until};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToStore};
+use leasehold_model::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToStore};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;

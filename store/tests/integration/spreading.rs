@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, TIMEOUT, network};
 use super::frontend::Frontend;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
-use leasehold_proto::session::{Heartbeat, InterfaceHealth, ToStore};
+use leasehold_model::session::{Heartbeat, InterfaceHealth, ToStore};
 use leasehold_proto::v1;
 use std::time::Duration;
 

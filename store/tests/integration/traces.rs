@@ -3,7 +3,7 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network, redirect_address};
 use super::frontend::Frontend;
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 use leasehold_proto::trace::TraceReport;
 use leasehold_proto::v1;
 use leasehold_proto::v1::trace_answer::Body;

@@ -4,9 +4,9 @@
 //! frontend can serve it, and the store can generate its relationships.
 
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::network::auto::{self, Candidates};
-use leasehold_proto::network::{Network, check_complete, fill_defaults};
-use leasehold_proto::session::{FromStore, LoadChunk, Welcome};
+use leasehold_model::network::auto::{self, Candidates};
+use leasehold_model::network::{Network, check_complete, fill_defaults};
+use leasehold_model::session::{FromStore, LoadChunk, Welcome};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto::v1;

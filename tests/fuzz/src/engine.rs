@@ -5,8 +5,8 @@ use crate::message::{self, CLIENTS, prefix};
 use crate::networks::{ADDRESSES, PREFIXES};
 use crate::script::Script;
 use leasehold_frontend_core::engine::Packet;
+use leasehold_model::session::{FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::session::{FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId, Prefix};
 use std::net::Ipv6Addr;
 

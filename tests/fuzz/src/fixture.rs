@@ -7,11 +7,11 @@ use crate::networks::{self, ADDRESSES, LAN, PREFIXES};
 use leasehold_frontend_core::codec::Discard;
 use leasehold_frontend_core::codec::wire::{IAS_MAX, msg};
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::session::{
+use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,
     UpdateOutcome, UpdateRefusal, Welcome,
 };
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,

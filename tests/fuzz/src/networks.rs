@@ -3,7 +3,7 @@
 //!
 //! Items carry IDs as if assigned by the store, so a pool that is removed and re-added is the same pool.
 
-use leasehold_proto::network::{Network, fill_defaults};
+use leasehold_model::network::{Network, fill_defaults};
 use leasehold_proto::types::{LinkId, PoolId};
 use leasehold_proto::v1;
 use std::net::Ipv6Addr;

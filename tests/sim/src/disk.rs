@@ -2,7 +2,7 @@
 
 use leasehold_frontend_core::engine::leases::{JournalFiles, JournalWrite, WorkingSetWrite};
 use leasehold_frontend_core::engine::{Engine, ReplySink};
-use leasehold_proto::session::HostProof;
+use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 

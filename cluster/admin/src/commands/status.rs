@@ -9,7 +9,7 @@ use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::table::{or_dash, table, text, yes_no};
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use leasehold_common::table::{table, text};
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;

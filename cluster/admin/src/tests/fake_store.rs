@@ -131,7 +131,7 @@ impl Admin for Node {
         let shown = if wanted == 0 { versions.last() } else { versions.get(wanted - 1) };
         let request = shown.ok_or_else(|| Status::not_found("no such version"))?;
         let mut network = request.network.clone().unwrap();
-        leasehold_proto::network::fill_defaults(&mut network);
+        leasehold_model::network::fill_defaults(&mut network);
         network.version = if wanted == 0 { versions.len() } else { wanted } as u64;
         Ok(Response::new(network))
     }

@@ -1,8 +1,8 @@
 //! The results of adding, changing and removing hosts.
 
 use leasehold_common::output;
-use leasehold_proto::host::Host;
-use leasehold_proto::network::Network;
+use leasehold_model::host::Host;
+use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, HostChange};
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -10,8 +10,8 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output::brief;
 use leasehold_config::parser::spreadsheet_text;
 use leasehold_config::{HostNotation, host_cell};
-use leasehold_proto::network::Network;
-use leasehold_proto::network::names::{check_hostname, correct_hostname};
+use leasehold_model::network::Network;
+use leasehold_model::network::names::{check_hostname, correct_hostname};
 use leasehold_proto::v1;
 
 use super::columns::{COLUMNS, Header};

@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
 use leasehold_config::HostNotation;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use prost::Message;

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use leasehold_proto::network::{Link, Network};
+use leasehold_model::network::{Link, Network};
 use leasehold_proto::{convert, v1};
 use prost::Message;
 

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use csv::StringRecord;
 use leasehold_config::{HostNotation, IDENTIFIER_KEYS};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1;
 use prost::Message;

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use prost::Message;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::v1;
 use schemars::JsonSchema;
 use serde::Serialize;

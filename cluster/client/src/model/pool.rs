@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use schemars::JsonSchema;

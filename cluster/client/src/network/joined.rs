@@ -1,6 +1,6 @@
 //! Keeps frontends that joined by token when a network file does not mention them.
 
-use leasehold_proto::network::keep_frontends;
+use leasehold_model::network::keep_frontends;
 use leasehold_proto::v1;
 
 use crate::{AdminError, StoreAccess};

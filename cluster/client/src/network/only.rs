@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::options::{OptionValue, Options, stored_options};
+use leasehold_model::options::{OptionValue, Options, stored_options};
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 

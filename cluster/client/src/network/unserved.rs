@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::network::Network;
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::Network;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::types::LinkId;
 use leasehold_proto::v1;
 

@@ -3,7 +3,7 @@
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::parser::Checked;
 use leasehold_config::{ConfigErrors, NetworkConfig, network_toml};
-use leasehold_proto::network::{Network, NetworkError};
+use leasehold_model::network::{Network, NetworkError};
 use leasehold_proto::v1;
 
 use crate::{AdminError, StoreAccess};

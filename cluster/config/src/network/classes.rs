@@ -1,7 +1,7 @@
 //! Parses client classes.
 
-use leasehold_proto::network::keys::{CLASS, LIMITS, Notation};
-use leasehold_proto::options::format_bytes;
+use leasehold_model::network::keys::{CLASS, LIMITS, Notation};
+use leasehold_model::options::format_bytes;
 use leasehold_proto::v1;
 
 use super::identity::{

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use leasehold_common::output::sanitize;
-use leasehold_proto::network::{Network, NetworkError, complete};
+use leasehold_model::network::{Network, NetworkError, complete};
 use leasehold_proto::v1;
 use serde::Serialize;
 use toml::{Table, Value};

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use leasehold_proto::network::keys::Notation;
-use leasehold_proto::network::names::reverse_name;
+use leasehold_model::network::keys::Notation;
+use leasehold_model::network::names::reverse_name;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1::{self, ConflictResolution, NameUpdates};
 use serde::Serialize;

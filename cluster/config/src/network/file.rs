@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use leasehold_proto::network::keys::{LIMITS, SERVER, TIMING};
-use leasehold_proto::network::{Item, Network, NetworkError, fill_defaults, fill_implicit_defaults};
+use leasehold_model::network::keys::{LIMITS, SERVER, TIMING};
+use leasehold_model::network::{Item, Network, NetworkError, fill_defaults, fill_implicit_defaults};
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use leasehold_proto::options::Dictionary;
+use leasehold_model::options::Dictionary;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use toml::Value;

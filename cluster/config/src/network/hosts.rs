@@ -1,6 +1,6 @@
 //! Reads the hosts of a network file.
 
-use leasehold_proto::network::keys::Notation;
+use leasehold_model::network::keys::Notation;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 

@@ -1,6 +1,6 @@
 //! Text forms of DUIDs, link-layer addresses and enterprise-prefixed identifiers. All of them round-trip.
 
-use leasehold_proto::options::format_bytes;
+use leasehold_model::options::format_bytes;
 use leasehold_proto::types::{Duid, parse_hex};
 
 use super::values::parse_hex_or_text;

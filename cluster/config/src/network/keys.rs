@@ -1,10 +1,10 @@
-//! Reads and writes the keys that have a single value, as listed in [`leasehold_proto::network::keys`].
+//! Reads and writes the keys that have a single value, as listed in [`leasehold_model::network::keys`].
 //!
 //! An absent key stays 0 or empty. The defaults are filled in later.
 
 use std::time::Duration;
 
-use leasehold_proto::network::keys::{Key, LIFETIMES, Notation};
+use leasehold_model::network::keys::{Key, LIFETIMES, Notation};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use serde::{Serialize, Serializer};

@@ -1,6 +1,6 @@
 //! Reads links, and the selectors that choose a link for relayed messages.
 
-use leasehold_proto::network::keys::{LIMITS, LINK};
+use leasehold_model::network::keys::{LIMITS, LINK};
 use leasehold_proto::v1;
 
 use super::classes::TESTS;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::network::Network;
-use leasehold_proto::network::keys::{LIFETIMES, POOL};
-use leasehold_proto::pool::Pool;
+use leasehold_model::network::Network;
+use leasehold_model::network::keys::{LIFETIMES, POOL};
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{Duid, IaKind, Prefix, RelationshipId};
 
 use super::location::Locations;

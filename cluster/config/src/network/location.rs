@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::NetworkError;
+use leasehold_model::network::NetworkError;
 
 use crate::parser::Table;
 

@@ -1,6 +1,6 @@
 //! Converts the network file between TOML and its stored form.
 //!
-//! Validation and defaults are in `leasehold_proto::network`; this module maps its errors to lines of the file. Items
+//! Validation and defaults are in `leasehold_model::network`; this module maps its errors to lines of the file. Items
 //! refer to each other by name. `docs/reference/network-file.md` documents every key.
 
 mod cascade;

@@ -1,6 +1,6 @@
 //! Parses option values and custom option definitions.
 
-use leasehold_proto::options::{Dictionary, Instance, Step, Value, ValueError, enterprise_of};
+use leasehold_model::options::{Dictionary, Instance, Step, Value, ValueError, enterprise_of};
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 use toml::de::DeValue;

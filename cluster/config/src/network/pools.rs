@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::keys::{LIFETIMES, POOL};
+use leasehold_model::network::keys::{LIFETIMES, POOL};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::{convert, v1};
 

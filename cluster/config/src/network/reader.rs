@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::options::Dictionary;
+use leasehold_model::options::Dictionary;
 use leasehold_proto::v1;
 
 use super::location::Locations;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_proto::network::keys::{AUTO, RELATIONSHIP};
+use leasehold_model::network::keys::{AUTO, RELATIONSHIP};
 use leasehold_proto::types::{FrontendId, did_you_mean};
 use leasehold_proto::v1;
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use leasehold_proto::options::catalogue::CATALOGUE;
+use leasehold_model::options::catalogue::CATALOGUE;
 use serde_json::{Map, Value, json};
 
 use super::reader::NetworkReader;

@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::options::parse_bytes;
+use leasehold_model::options::parse_bytes;
 use leasehold_proto::types::{ParsePrefixError, Prefix, PrefixError};
 
 /// The bounds of a pool as written.
@@ -81,7 +81,7 @@ pub fn parse_prefix_or_address(text: &str) -> Result<Prefix, String> {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_proto::options::format_bytes;
+    use leasehold_model::options::format_bytes;
 
     use super::*;
 

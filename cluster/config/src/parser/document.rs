@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::options::catalogue::by_name;
+use leasehold_model::options::catalogue::by_name;
 use leasehold_proto::types::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};

@@ -10,7 +10,7 @@ use leasehold_client::network::{
 };
 use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};
 use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, compare, edit_like, network_view};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use schemars::JsonSchema;
 use serde::de::IgnoredAny;

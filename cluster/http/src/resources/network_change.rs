@@ -10,7 +10,7 @@ use leasehold_client::network::{
 use leasehold_common::exit::Failure;
 use leasehold_config::parser::Checked;
 use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, compare, resolve_against, without_file};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use prost::Message;
 use schemars::JsonSchema;

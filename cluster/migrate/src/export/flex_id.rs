@@ -1,7 +1,7 @@
 //! How Kea's `flex_id` hook identifies the client of a lease.
 
+use leasehold_model::line::{IdentifyBy, PSEUDO_DUID_TYPE};
 use leasehold_proto::lease::{Lease, LeaseExtra};
-use leasehold_proto::line::{IdentifyBy, PSEUDO_DUID_TYPE};
 use serde_json::Value;
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_common::bytes::hex;
-use leasehold_proto::line::PSEUDO_DUID_TYPE;
+use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use serde_json::{Map, Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::names::is_within;
+use leasehold_model::network::names::is_within;
 
 use super::draft::Table;
 use super::report::HasVerdict;

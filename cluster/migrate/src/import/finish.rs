@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use leasehold_proto::options::format_bytes;
+use leasehold_model::options::format_bytes;
 use leasehold_proto::types::{Duid, FrontendId};
 
 use super::dns::Keys;

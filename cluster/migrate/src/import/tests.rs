@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 
 use super::kea;

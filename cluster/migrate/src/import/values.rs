@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use leasehold_common::bytes::hex;
-use leasehold_proto::options::{Dictionary, Value, encode_name, parse_bytes};
+use leasehold_model::options::{Dictionary, Value, encode_name, parse_bytes};
 use leasehold_proto::types::Prefix;
 
 /// Parses Kea's binary notation: hex digits, optionally separated by colons or spaces, or a single-quoted string.

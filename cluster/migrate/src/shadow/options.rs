@@ -7,8 +7,8 @@ use leasehold_common::bytes::hex;
 use leasehold_config::options_table;
 use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_frontend_core::codec::wire::opt;
-use leasehold_proto::options::Options;
-use leasehold_proto::options::catalogue;
+use leasehold_model::options::Options;
+use leasehold_model::options::catalogue;
 use leasehold_proto::v1;
 
 use super::compare::Comparison;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use leasehold_common::output;
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::network::Network;
-use leasehold_proto::session::ToStore;
+use leasehold_model::network::Network;
+use leasehold_model::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
 use leasehold_proto::types::{ClusterId, FrontendId, LogIndex};
@@ -80,7 +80,7 @@ impl Twin {
             pools,
             ..first
         }];
-        leasehold_proto::network::complete(&mut network, None);
+        leasehold_model::network::complete(&mut network, None);
         let mut key = [0; 16];
         getrandom::fill(&mut key).map_err(|error| format!("cannot get random numbers: {error}"))?;
         let frontend = FrontendId::new(NAME).map_err(|error| error.to_string())?;

@@ -8,7 +8,7 @@ use super::leases::Leases;
 use super::packet::{Interface, Packet};
 use crate::codec::wire::msg;
 use crate::codec::{RelayChain, RelayHeader, decode};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use std::net::Ipv6Addr;

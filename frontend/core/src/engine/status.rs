@@ -6,7 +6,7 @@
 
 use super::leases::LeasesStatus;
 use super::packet::Interface;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::{Prefix, nearest};
 
 /// A snapshot of the engine for status output and metrics.

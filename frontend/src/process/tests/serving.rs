@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use leasehold_frontend_core::codec::reply::ServerMessageKind;
 use leasehold_frontend_core::codec::wire::msg;
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, Prefix};
 
 use super::client::Client;

@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold_proto::network::{Network, fill_defaults};
-use leasehold_proto::session::{
+use leasehold_model::network::{Network, fill_defaults};
+use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, RefusalReason, Refused, SessionBatch, StoreEvent,
     StreamEntry, ToStore, Welcome,
 };

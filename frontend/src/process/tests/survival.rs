@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::session::{FromStore, RefusalReason, Refused};
+use leasehold_model::session::{FromStore, RefusalReason, Refused};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 

@@ -1,6 +1,6 @@
 //! Tests of leader discovery and ordered message delivery.
 
-use leasehold_proto::session::{RefusalReason, Refused};
+use leasehold_model::session::{RefusalReason, Refused};
 
 use super::*;
 use crate::session::{INBOX_MESSAGES_MAX, SEND_QUEUE_MAX, SendError};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::frontend_session_server::{FrontendSession, FrontendSessionServer};
 use leasehold_proto_grpc::tls::{ConnectionLimits, Security, listen, server};

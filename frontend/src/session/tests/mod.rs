@@ -8,7 +8,7 @@ mod windows;
 use leasehold_proto::frontend_level::FrontendLevel;
 use std::time::Duration;
 
-use leasehold_proto::session::{FromStore, Hello, ToStore, Welcome};
+use leasehold_model::session::{FromStore, Hello, ToStore, Welcome};
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::{mpsc, watch};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use leasehold_proto::session::{RefusalReason, Refused, SessionBatch};
+use leasehold_model::session::{RefusalReason, Refused, SessionBatch};
 use leasehold_proto::v1;
 
 use super::*;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold_proto::session::{LoadChunk, RangeRecord};
+use leasehold_model::session::{LoadChunk, RangeRecord};
 use leasehold_proto::types::{PoolId, RangeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -13,7 +13,7 @@ fn key(field: u8, kind: WireType) -> u64 {
     u64::from(field) << 3 | kind as u64
 }
 
-pub(crate) struct Writer<'a>(pub(crate) &'a mut Vec<u8>);
+pub struct Writer<'a>(pub &'a mut Vec<u8>);
 
 impl Writer<'_> {
     #[inline]
@@ -26,7 +26,7 @@ impl Writer<'_> {
     }
 
     #[inline]
-    pub(crate) fn number(&mut self, field: u8, value: impl Into<u64>) {
+    pub fn number(&mut self, field: u8, value: impl Into<u64>) {
         let value = value.into();
         if value != 0 {
             self.varint(key(field, WireType::Varint));
@@ -35,7 +35,7 @@ impl Writer<'_> {
     }
 
     #[inline]
-    pub(crate) fn bytes(&mut self, field: u8, bytes: &[u8]) {
+    pub fn bytes(&mut self, field: u8, bytes: &[u8]) {
         self.varint(key(field, WireType::LengthDelimited));
         self.varint(bytes.len() as u64);
         self.0.extend_from_slice(bytes);
@@ -43,7 +43,7 @@ impl Writer<'_> {
 
     /// Writes a nested message. Reserves one byte for the length, and shifts the body if the length needs more.
     #[inline]
-    pub(crate) fn message(&mut self, field: u8, write: impl FnOnce(&mut Self)) {
+    pub fn message(&mut self, field: u8, write: impl FnOnce(&mut Self)) {
         self.bytes(field, &[]);
         let start = self.0.len();
         write(self);
@@ -58,7 +58,7 @@ impl Writer<'_> {
         self.0[start..].rotate_right(extra_len);
     }
 
-    pub(crate) fn prefix(&mut self, field: u8, prefix: Prefix) {
+    pub fn prefix(&mut self, field: u8, prefix: Prefix) {
         self.message(field, |out| {
             out.bytes(1, &prefix.bits().to_be_bytes());
             out.number(2, prefix.len_bits());
@@ -107,7 +107,7 @@ impl Writer<'_> {
 }
 
 /// Unexpected fields are left unread, which makes [`Reader::end`] fail.
-pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+pub struct Reader<'a>(pub &'a [u8]);
 
 fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
     <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from)
@@ -141,14 +141,14 @@ impl<'a> Reader<'a> {
 
     /// Returns 0 if the field is absent, or `None` if the value does not fit in `N`.
     #[inline(always)]
-    pub(crate) fn number<N: TryFrom<u64>>(&mut self, field: u8) -> Option<N> {
+    pub fn number<N: TryFrom<u64>>(&mut self, field: u8) -> Option<N> {
         let (value, rest) = self.peek(field, WireType::Varint).unwrap_or((0, self.0));
         self.0 = rest;
         value.try_into().ok()
     }
 
     #[inline(always)]
-    pub(crate) fn bytes(&mut self, field: u8) -> Option<&'a [u8]> {
+    pub fn bytes(&mut self, field: u8) -> Option<&'a [u8]> {
         let (len, rest) = self.peek(field, WireType::LengthDelimited)?;
         let (bytes, rest) = rest.split_at_checked(len.try_into().ok()?)?;
         self.0 = rest;
@@ -156,11 +156,11 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(crate) fn end<T>(self, value: T) -> Option<T> {
+    pub fn end<T>(self, value: T) -> Option<T> {
         self.0.is_empty().then_some(value)
     }
 
-    pub(crate) fn prefix(&mut self, field: u8) -> Option<Prefix> {
+    pub fn prefix(&mut self, field: u8) -> Option<Prefix> {
         let mut reader = Self(self.bytes(field)?);
         let prefix = Prefix::new(address(reader.bytes(1)?)?.to_bits(), reader.number(2)?).ok()?;
         reader.end(prefix)

@@ -5,7 +5,7 @@
 //! such as unknown fields or invalid input, falls back to prost. Field numbers come from `lease.proto`; the tests
 //! fail if a field is missing here.
 
-pub(crate) mod fields;
+pub mod fields;
 #[cfg(test)]
 mod tests;
 
@@ -131,15 +131,12 @@ impl LeaseUpdate {
     }
 }
 
-pub(crate) fn decode_with_prost<M: Message + Default>(
-    bytes: &[u8],
-    name: &'static str,
-) -> Result<M, ConvertError> {
+pub fn decode_with_prost<M: Message + Default>(bytes: &[u8], name: &'static str) -> Result<M, ConvertError> {
     M::decode(bytes).map_err(|error| ConvertError::Undecodable(name, error))
 }
 
 /// Encodes all items into one shared allocation.
-pub(crate) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Bytes> {
+pub fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Bytes> {
     let mut bytes = Vec::with_capacity(items.len() * TYPICAL_LEASE_LEN);
     let mut lengths = Vec::with_capacity(items.len());
     for item in items {
@@ -151,7 +148,7 @@ pub(crate) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> 
     lengths.into_iter().map(|len| bytes.split_to(len)).collect()
 }
 
-pub(crate) fn decode_each<T>(
+pub fn decode_each<T>(
     encoded: &[Bytes],
     decode: impl Fn(&[u8]) -> Result<T, ConvertError>,
 ) -> Result<Vec<T>, ConvertError> {

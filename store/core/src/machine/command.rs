@@ -1,9 +1,9 @@
 //! The commands in a log entry, and their Protobuf encoding.
 
 use super::format::{FORMAT_VERSION, FormatError, check_format};
+use leasehold_model::session::{HostProof, JournalSummary, PreviousSession, SessionBatch, WorkingSet};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
-use leasehold_proto::session::{HostProof, JournalSummary, PreviousSession, SessionBatch, WorkingSet};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, ClusterId, Epoch, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;

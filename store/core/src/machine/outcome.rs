@@ -1,10 +1,10 @@
 //! The result of an apply: outcomes for the proposers, events for sessions, rows for the disk.
 
 use crate::row::Rows;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::Lease;
-use leasehold_proto::pool::Pool;
 use leasehold_proto::registration::Registration;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix, RelationshipId, UpdateSeq};
 use leasehold_proto::v1::ChangeKind;
 use std::collections::BTreeSet;
@@ -239,7 +239,7 @@ impl Applied {
     }
 }
 
-pub(crate) fn invalid(errors: Vec<leasehold_proto::network::NetworkError>) -> NetworkRefusal {
+pub(crate) fn invalid(errors: Vec<leasehold_model::network::NetworkError>) -> NetworkRefusal {
     NetworkRefusal::Invalid(errors.iter().map(ToString::to_string).collect())
 }
 

@@ -1,8 +1,8 @@
 //! Per-connection state of the session manager.
 
 use super::traces::TraceId;
+use leasehold_model::session::{Heartbeat, Hello, Inquiry, Liveness};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::session::{Heartbeat, Hello, Inquiry, Liveness};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use std::collections::{BTreeMap, VecDeque};

@@ -3,7 +3,7 @@
 use super::connection::{ConnectionId, Proposal};
 use super::state::SessionManager;
 use crate::machine::{Audience, Event, Machine, SessionView};
-use leasehold_proto::session::{RefusalReason, StoreEvent};
+use leasehold_model::session::{RefusalReason, StoreEvent};
 use leasehold_proto::types::Epoch;
 
 impl SessionManager {

@@ -5,7 +5,7 @@ use super::eviction::has_ended;
 use super::hosts::{self, would_misread};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
-use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
+use leasehold_model::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};

@@ -6,8 +6,8 @@
 use super::connection::{Connection, ConnectionId};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Machine, SessionView};
-use leasehold_proto::network::Relationship;
-use leasehold_proto::session::{FromStore, Heartbeat, InterfaceHealth, Liveness};
+use leasehold_model::network::Relationship;
+use leasehold_model::session::{FromStore, Heartbeat, InterfaceHealth, Liveness};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId};
 use std::collections::{BTreeMap, BTreeSet};

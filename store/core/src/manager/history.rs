@@ -3,8 +3,8 @@
 //! Every node fills it, so a reconnecting session can resume its stream on any leader.
 
 use crate::machine::Event;
-use leasehold_proto::network::Network;
-use leasehold_proto::session::StoreEvent;
+use leasehold_model::network::Network;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::types::LogIndex;
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -6,9 +6,9 @@
 use super::connection::{ConnectionId, Load};
 use super::state::SessionManager;
 use crate::machine::{Event, Machine};
+use leasehold_model::host::{HostEvent, HostKey};
+use leasehold_model::session::{LoadChunk, RefusalReason, SessionBatch, StoreEvent};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::{HostEvent, HostKey};
-use leasehold_proto::session::{LoadChunk, RefusalReason, SessionBatch, StoreEvent};
 use leasehold_proto::types::{FrontendId, Prefix, UpdateSeq};
 use leasehold_proto::v1;
 use std::sync::Arc;

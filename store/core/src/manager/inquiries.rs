@@ -12,7 +12,7 @@
 use super::connection::{Connection, ConnectionId, Token};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Machine, Promiser};
-use leasehold_proto::session::{FromStore, Inquiry};
+use leasehold_model::session::{FromStore, Inquiry};
 use leasehold_proto::types::Epoch;
 
 /// Maximum inquiries awaiting a commit per connection. A frontend never has more outstanding.

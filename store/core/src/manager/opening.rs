@@ -5,7 +5,7 @@
 use super::connection::{ConnectionId, Proposal};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, JournalOffer, Machine};
-use leasehold_proto::session::{FromStore, Hello, RefusalReason, SessionBatch};
+use leasehold_model::session::{FromStore, Hello, RefusalReason, SessionBatch};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Epoch;
 use std::sync::Arc;

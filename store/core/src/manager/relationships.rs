@@ -5,7 +5,7 @@
 //! never requires an operator (FO-914). They are not replicated; a new leader recomputes them.
 
 use super::links::{LinkDown, LinkDownReason};
-use leasehold_proto::network::{Answering, BucketMode, Network, Relationship};
+use leasehold_model::network::{Answering, BucketMode, Network, Relationship};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LinkId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -324,7 +324,7 @@ mod tests {
             links: vec![leasehold_proto::v1::Link { name: "lan".into(), id: 1, ..Default::default() }],
             ..Default::default()
         };
-        leasehold_proto::network::fill_defaults(&mut wire);
+        leasehold_model::network::fill_defaults(&mut wire);
         let network = Network::from_wire(&wire).unwrap();
         let mut states = RelationshipStates::default();
         let mut observe = |down: &[&str]| {

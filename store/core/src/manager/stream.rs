@@ -4,7 +4,7 @@ use super::connection::{ConnectionId, Load};
 use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Audience, Event, Machine};
-use leasehold_proto::session::{FromStore, LoadChunk, StreamEntry};
+use leasehold_model::session::{FromStore, LoadChunk, StreamEntry};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::ops::Bound;
 

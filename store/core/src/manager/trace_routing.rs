@@ -7,7 +7,7 @@
 use super::connection::ConnectionId;
 use super::state::{ManagerOutput, SessionManager};
 use super::traces::{TraceId, TraceOutput, TraceRefusal};
-use leasehold_proto::session::FromStore;
+use leasehold_model::session::FromStore;
 use leasehold_proto::trace::TracedClient;
 
 impl SessionManager {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::PreviousSession;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_proto::session::PreviousSession;
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::v1;
 use prost::Message;

@@ -182,7 +182,7 @@ fn compare(value: &[u8], wanted: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool)
 
 #[cfg(test)]
 mod tests {
-    use leasehold_proto::host::Host;
+    use leasehold_model::host::Host;
     use leasehold_proto::v1;
 
     use super::*;

@@ -4,8 +4,9 @@ use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use leasehold_proto::expression::ValueExpression;
-use leasehold_proto::options::parse_bytes;
+use leasehold_model::expression::ValueExpression;
+use leasehold_model::lookup::evaluate;
+use leasehold_model::options::parse_bytes;
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 
@@ -44,7 +45,7 @@ impl UserName {
 
     /// A result that is not printable is written in hex, as Kea does. Empty if the client lacks a part of the name.
     pub(super) fn of(&self, client: &v1::HostQuery) -> Vec<u8> {
-        let name = client.evaluate(&self.expression);
+        let name = evaluate(client, &self.expression);
         let is_printable = name.iter().all(|byte| byte.is_ascii_graphic() || *byte == b' ');
         let name = if is_printable { name } else { colon_hex(&name).into_bytes() };
         if name.len() <= VALUE_LEN_MAX { name } else { Vec::new() }
@@ -159,7 +160,7 @@ impl Attribute {
     pub(super) fn of(&self, client: &v1::HostQuery) -> Option<Vec<u8>> {
         let value = match &self.source {
             Source::Constant(bytes) => bytes.clone(),
-            Source::Expression(expression) => client.evaluate(expression),
+            Source::Expression(expression) => evaluate(client, expression),
         };
         if !(1..=self.len_max()).contains(&value.len()) {
             return None;

@@ -1,6 +1,6 @@
 //! The contents of requests and responses (RFC 2865, 2866, 2869, 3162, 4818 and 6911).
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, ChangeKind};
 

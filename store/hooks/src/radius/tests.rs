@@ -2,7 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use hmac::{Hmac, Mac};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use md5::{Digest, Md5};
 use rand::rngs::SmallRng;

@@ -7,7 +7,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, HistoryMark};
 use leasehold_store_core::machine::Change;
 use leasehold_store_formats::wall_clock::WallClock;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::reconfigure::ReconfigureMessage;
 use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::Outcome;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1::{self, Warning, WarningCode};
 use leasehold_store_core::machine::{Command, FORMAT_HOOKS, Hook, Outcome};

@@ -6,8 +6,8 @@ use leasehold_proto::frontend_level::FrontendLevel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use leasehold_proto::host::{Host, HostSettings};
-use leasehold_proto::network::names::check_hostname;
+use leasehold_model::host::{Host, HostSettings};
+use leasehold_model::network::names::check_hostname;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, HostChange, HostRefusal};
 use leasehold_store_core::machine::{Command, FORMAT_LINES, HOSTS_PER_COMMAND, Machine, Outcome};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use leasehold_proto::host::{Host, HostKey};
+use leasehold_model::host::{Host, HostKey};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};

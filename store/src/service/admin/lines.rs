@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use leasehold_proto::host::{Host, KeyField};
+use leasehold_model::host::{Host, KeyField};
+use leasehold_model::line::{IdentifyBy, Line};
+use leasehold_model::network::Network;
+use leasehold_model::options::format_bytes;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
-use leasehold_proto::line::{IdentifyBy, Line};
-use leasehold_proto::network::Network;
-use leasehold_proto::options::format_bytes;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_store_core::machine::Machine;
 

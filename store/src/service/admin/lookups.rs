@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::host::{Host, HostKey};
+use leasehold_model::host::{Host, HostKey};
+use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::network::{Link, Network};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
-use leasehold_proto::lookup::AnswerKeys;
-use leasehold_proto::network::{Link, Network};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome, Warning, WarningCode};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::host::HostName;
-use leasehold_proto::host::{Host, KeyField};
+use leasehold_model::host::HostName;
+use leasehold_model::host::{Host, KeyField};
 use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::Machine;
 use leasehold_store_formats::search::{Field, Match, Needle};

@@ -2,9 +2,9 @@
 //!
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
+use leasehold_model::host::Host;
+use leasehold_model::network::{Network, add_frontend, complete};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::Host;
-use leasehold_proto::network::{Network, add_frontend, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Caller, Identity};
 use leasehold_store_core::machine::{

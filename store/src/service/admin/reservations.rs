@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Prefix};

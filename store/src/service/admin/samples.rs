@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Machine;
 use tonic::Status;

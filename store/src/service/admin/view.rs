@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use leasehold_proto::host::Reservation;
+use leasehold_model::host::Reservation;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::network::auto::configured_name;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, PoolId};
 use leasehold_proto::v1::{self, ProcessInfo};

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::network::Network;
-use leasehold_proto::session::InterfaceHealth;
+use leasehold_model::network::Network;
+use leasehold_model::session::InterfaceHealth;
 use leasehold_proto::types::{FrontendId, LinkId};
 use leasehold_proto::v1::{Warning, WarningCode};
 use leasehold_store_core::machine::{Machine, PoolFill, SessionView};

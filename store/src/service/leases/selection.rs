@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_model::network::Network;
 use leasehold_proto::lease::Lease;
-use leasehold_proto::network::Network;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, IaKind, LinkId, Prefix};
 use leasehold_proto::v1::lease_selection::By;

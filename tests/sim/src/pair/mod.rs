@@ -14,8 +14,8 @@ pub use network::{network, pool_of};
 use crate::disk::Disk;
 use leasehold_frontend_core::engine::leases::Notification;
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
@@ -143,7 +143,7 @@ impl Pair {
 
     /// Applies a configuration.
     pub fn configure(&mut self, mut network: v1::Network) {
-        leasehold_proto::network::fill_defaults(&mut network);
+        leasehold_model::network::fill_defaults(&mut network);
         let outcome = self.command(Command::ApplyNetwork {
             expected_version: 0,
             network: Box::new(network),

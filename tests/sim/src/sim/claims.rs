@@ -4,8 +4,8 @@
 //! assign leases, so only overlapping claims by two processes with autonomy left are violations.
 
 use super::world::World;
-use leasehold_proto::network::Network;
-use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent};
+use leasehold_model::network::Network;
+use leasehold_model::session::{FromStore, RangeRecord, StoreEvent};
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, PoolId, RangeId, UpdateSeq};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use super::clock::{Nanos, ms, secs};
 use super::frontend::Input;
 use super::store::node_of;
 use super::world::{Event, World, trace};
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::v1;
 use prost::Message;
 use rand::Rng;

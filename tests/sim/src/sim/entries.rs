@@ -4,8 +4,8 @@
 //! the reference machine before and after the entry.
 
 use super::world::{World, trace};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, LogIndex, Prefix, RangeId};
 use leasehold_store_core::machine::{Applied, Command, CommandBatch, ConflictKind, Outcome};
 use std::collections::BTreeMap;

@@ -359,7 +359,7 @@ impl World {
     }
 
     pub(super) fn submit_network(&mut self) {
-        leasehold_proto::network::fill_defaults(&mut self.operator.network);
+        leasehold_model::network::fill_defaults(&mut self.operator.network);
         let network = self.operator.network.clone();
         self.submit(Command::ApplyNetwork {
             expected_version: 0,

@@ -8,7 +8,7 @@ use super::clock::secs;
 use super::oracle::{Owner, Promiser};
 use super::plan::{Plan, Step};
 use super::world::{World, trace};
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1::{self, ImportChange};
 use leasehold_store_core::machine::Command;

@@ -27,7 +27,7 @@ use super::sabotage::Sabotage;
 use super::services::services_rng;
 use super::store::Store;
 use super::waiting::{WaitTable, Waiting};
-use leasehold_proto::session::SessionBatch;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use rand::rngs::SmallRng;
@@ -256,7 +256,7 @@ pub(super) use trace;
 
 impl World {
     pub(super) fn new(mut plan: Plan, traced: bool) -> Self {
-        leasehold_proto::network::fill_defaults(&mut plan.network);
+        leasehold_model::network::fill_defaults(&mut plan.network);
         let mut rng = SmallRng::seed_from_u64(plan.seed);
         let mut clocks = Clocks { rho_ppm: plan.rho_ppm };
         let store = Store::new(&plan, || clocks.draw(&mut rng));

@@ -1,7 +1,7 @@
 //! R11: running frontends rebuild a lost store.
 
 use leasehold_frontend_core::codec::wire::msg;
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, switch_off};
 use leasehold_proto::time::ClusterTime;

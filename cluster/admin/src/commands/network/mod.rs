@@ -17,7 +17,7 @@ use leasehold_client::network::{
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::{NetworkConfig, compare, network_toml, network_view, resolve_against};
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::v1;
 
 use crate::options::GlobalOptions;

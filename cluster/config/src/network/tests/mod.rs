@@ -13,7 +13,7 @@ mod unusable;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use leasehold_proto::network::keys::{
+use leasehold_model::network::keys::{
     AUTO, Key, KeyDefault, LIMITS, LINK, POOL, RELATIONSHIP, SERVER, TIMING,
 };
 use leasehold_proto::v1;

@@ -1,9 +1,9 @@
 //! The serialized forms of classes, hosts, links, pools and relationships.
 
-use leasehold_proto::network::Link;
-use leasehold_proto::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP};
-use leasehold_proto::options::{Dictionary, format_bytes};
-use leasehold_proto::pool::Pool;
+use leasehold_model::network::Link;
+use leasehold_model::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP};
+use leasehold_model::options::{Dictionary, format_bytes};
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::IaKind;
 use leasehold_proto::{convert, v1};
 use serde::Serialize;

@@ -7,9 +7,9 @@ mod options;
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
-use leasehold_proto::network::{Network, fill_implicit_defaults};
-use leasehold_proto::options::Dictionary;
+use leasehold_model::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
+use leasehold_model::network::{Network, fill_implicit_defaults};
+use leasehold_model::options::Dictionary;
 use leasehold_proto::v1;
 use serde::Serialize;
 

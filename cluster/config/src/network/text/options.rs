@@ -1,6 +1,6 @@
 //! The serialized form of options.
 
-use leasehold_proto::options::{DecodedOptions, Dictionary, Instance, Value};
+use leasehold_model::options::{DecodedOptions, Dictionary, Instance, Value};
 use leasehold_proto::v1;
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! Translates dhcpd expressions (dhcp-eval(5)) to class expressions.
 
 use leasehold_common::bytes::hex;
-use leasehold_proto::expression::Expression;
+use leasehold_model::expression::Expression;
 
 use super::options::Definitions;
 use super::syntax::{Token, number};

@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::options::format_bytes;
+use leasehold_model::options::format_bytes;
 use leasehold_proto::types::Prefix;
 
 use super::conversion::Conversion;

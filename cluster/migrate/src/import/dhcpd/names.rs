@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::network::names::{correct_hostname, is_within};
+use leasehold_model::network::names::{correct_hostname, is_within};
 use leasehold_proto::types::Prefix;
 
 use super::expression;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::options::{Dictionary, catalogue};
+use leasehold_model::options::{Dictionary, catalogue};
 use leasehold_proto::v1;
 
 use super::syntax::{Statement, Token, number};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_config::options_table;
-use leasehold_proto::options::catalogue;
+use leasehold_model::options::catalogue;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{DhcpOption, DhcpOptions};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_config::options_table;
-use leasehold_proto::expression::Expression;
+use leasehold_model::expression::Expression;
 
 use super::definitions::Definitions;
 use super::effects::{self, ClassEffects, GUARDS};

@@ -1,7 +1,7 @@
 //! Kea's built-in and user-defined option definitions.
 
-use leasehold_proto::expression::kea_names;
-use leasehold_proto::options::{Dictionary, catalogue};
+use leasehold_model::expression::kea_names;
+use leasehold_model::options::{Dictionary, catalogue};
 use leasehold_proto::v1;
 
 use super::node::{Json, Node};

@@ -1,6 +1,7 @@
 //! Reads the `flex_option` hook. Each action becomes a class that matches if the action applies.
 
-use leasehold_proto::expression::{Expression, ValueExpression};
+use leasehold_model::expression::{Expression, ValueExpression};
+use leasehold_model::options::check_path;
 use leasehold_proto::v1::{ComputedOption, DhcpOptions, OptionPath};
 
 use super::definitions::{DHCP6_SPACE, Definitions, enterprise, space};
@@ -54,7 +55,7 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         _ => return node.refuse("`space` must be `dhcp6` for an option, and a vendor's for a sub-option"),
     };
     let path = OptionPath { code: key.0.into(), enterprise: key.1, sub_option: key.2.map(u32::from) };
-    if let Err(error) = path.check() {
+    if let Err(error) = check_path(&path) {
         return node.refuse(error.to_string());
     }
     let found = ["add", "supersede", "remove"].into_iter().find_map(|verb| Some((verb, node.text(verb)?)));

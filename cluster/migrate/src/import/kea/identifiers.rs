@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_proto::expression::kea_names;
-use leasehold_proto::line::{IdentifyBy, PSEUDO_DUID_TYPE};
-use leasehold_proto::options::format_bytes;
+use leasehold_model::expression::kea_names;
+use leasehold_model::line::{IdentifyBy, PSEUDO_DUID_TYPE};
+use leasehold_model::options::format_bytes;
 
 use super::node::Node;
 use crate::import::report::HasVerdict;

@@ -31,8 +31,8 @@ mod verdicts;
 
 use std::collections::BTreeSet;
 
-use leasehold_proto::expression::kea_names;
-use leasehold_proto::options::catalogue;
+use leasehold_model::expression::kea_names;
+use leasehold_model::options::catalogue;
 
 use super::draft::{NameAllocator, Origins, Table, comment};
 use super::finish::{self, Imported, Settings};

@@ -1,7 +1,7 @@
 //! Converts Kea's settings for the DNS names sent to clients. Kea sends names even when DNS updates are disabled.
 
-use leasehold_proto::expression::ValueExpression;
-use leasehold_proto::network::names::correct_hostname;
+use leasehold_model::expression::ValueExpression;
+use leasehold_model::network::names::correct_hostname;
 
 use super::ddns::Updates;
 use super::node::{Json, Node, Scopes, inherited};

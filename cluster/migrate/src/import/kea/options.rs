@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_config::options_table;
-use leasehold_proto::options::{DATA_LEN_MAX, catalogue, enterprise_of};
+use leasehold_model::options::{DATA_LEN_MAX, catalogue, enterprise_of};
 use leasehold_proto::v1::{DhcpOption, DhcpOptions, OptionPath};
 
 use super::definitions::{DHCP6_SPACE, Definition, Definitions, enterprise, space};

@@ -4,8 +4,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use leasehold_common::output::sanitize;
-use leasehold_proto::expression::ValueExpression;
-use leasehold_proto::options::format_bytes;
+use leasehold_model::expression::ValueExpression;
+use leasehold_model::options::format_bytes;
 use leasehold_store_hooks::radius::{Attribute, AttributeValue};
 use toml::Value;
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::options::format_bytes;
+use leasehold_model::options::format_bytes;
 use leasehold_proto::types::Prefix;
 
 use super::subnet::{Selector, Subnet, enclosing};

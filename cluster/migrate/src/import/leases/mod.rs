@@ -15,7 +15,7 @@ use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::{output, runtime};
-use leasehold_proto::line::PSEUDO_DUID_TYPE;
+use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, ImportChange};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;

@@ -17,7 +17,7 @@ mod tests;
 pub use reachability::{ReachabilityTracker, StoreReachability};
 
 use super::leases::{CrowdedLink, LeaseRate, LeaseTotals, Leases, PoolStatus, crowded_links};
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::{FrontendId, IaKind, PoolId};
 use std::sync::Arc;

@@ -10,8 +10,8 @@ use super::config::position::LinkAt;
 use super::config::topology::Topology;
 use crate::codec::RelayChain;
 use crate::engine::packet::Packet;
-use leasehold_proto::network::Link;
-use leasehold_proto::session::LinkReport;
+use leasehold_model::network::Link;
+use leasehold_model::session::LinkReport;
 use leasehold_proto::types::LinkId;
 use std::collections::BTreeMap;
 

@@ -1,12 +1,12 @@
 //! Argument and result types of the lease operations.
 
 use crate::codec::Ia;
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
+use leasehold_model::session::Refused;
 use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
-use leasehold_proto::session::Refused;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, Duid, FrontendId, IaKind, Iaid, LinkId, PoolId, Prefix};
 use smallvec::SmallVec;
@@ -23,12 +23,12 @@ pub struct IaRef<'a> {
     /// Cached result of `Records::client_hash`.
     pub client_hash: Option<u64>,
     /// Overrides the link's limits for this client.
-    pub limits: Option<&'a leasehold_proto::network::Limits>,
+    pub limits: Option<&'a leasehold_model::network::Limits>,
     /// Set if the client is identified by its line. The line then decides which leases are the IA's.
     pub line: Option<&'a ClientLine>,
 }
 
-/// The keyed hashes of a [`Line`](leasehold_proto::line::Line) on a link.
+/// The keyed hashes of a [`Line`](leasehold_model::line::Line) on a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LineKey {
     pub(super) value: u64,

@@ -8,9 +8,9 @@
 use super::api::Notification;
 use super::records::Records;
 use super::snapshot::{Kept, Snapshot};
+use leasehold_model::session::{Handover, Welcome};
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{Handover, Welcome};
 use leasehold_proto::sharded_table::ShardedTable;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{ClusterId, LinkId, Prefix};

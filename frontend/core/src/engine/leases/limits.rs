@@ -14,8 +14,8 @@ use super::api::{IaRef, LeaseRequest};
 use super::own_network::OwnNetwork;
 use super::records::{ENDED_LIMIT_FACTOR, LeaseUse, Record, Records};
 use crate::codec::Ia;
+use leasehold_model::network::Limits;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::Limits;
 use leasehold_proto::types::{Duid, Iaid, LinkId, PoolId};
 
 /// A client's never-renewed leases may take up an eighth of a pool.

@@ -2,8 +2,8 @@
 
 use super::api::IaRef;
 use super::ranges::SpecialAddresses;
-use leasehold_proto::network::{Limits, Link, Network};
-use leasehold_proto::pool::Pool;
+use leasehold_model::network::{Limits, Link, Network};
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;

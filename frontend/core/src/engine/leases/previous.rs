@@ -3,7 +3,7 @@
 use super::fixed::Fixed;
 use super::session::Session;
 use super::table::LeaseTable;
-use leasehold_proto::session::PreviousSession;
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::time::LocalTime;
 use std::collections::BTreeSet;
 

@@ -14,7 +14,7 @@ use super::counters::Cause;
 use super::packet::{Interface, Packet};
 use crate::codec::Discard;
 use crate::codec::wire::msg;
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TRACES_MAX, TraceFilter, TraceReport};
 use leasehold_proto::v1;

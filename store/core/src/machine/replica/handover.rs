@@ -9,8 +9,8 @@ use crate::machine::rules::leases::handed_over as leases;
 use crate::machine::rules::ranges::{ahead, on_hold};
 use crate::machine::rules::{holds, old_promises, reconfigure};
 use crate::machine::tables::{RowKey, UNRELATED};
+use leasehold_model::session::{Handover, HandoverHeader};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{Handover, HandoverHeader};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::time::Duration;
 

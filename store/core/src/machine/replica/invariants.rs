@@ -6,7 +6,7 @@ use crate::machine::format::{FORMAT_GRADUAL_RELEASE, STEP_MAX};
 use crate::machine::rules::hosts::lookup;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 

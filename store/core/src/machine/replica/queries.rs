@@ -13,15 +13,15 @@ use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, ZoneQueues};
+use leasehold_model::host::{Host, HostKey, Reservation};
+use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::network::Network;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{Inquiry, RangeRecord};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::{Host, HostKey, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::lookup::AnswerKeys;
-use leasehold_proto::network::Network;
-use leasehold_proto::pool::Pool;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
-use leasehold_proto::session::{Inquiry, RangeRecord};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{
     ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,

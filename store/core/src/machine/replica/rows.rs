@@ -13,11 +13,11 @@ use crate::machine::tables::{
     RangeState, Reconfigure, RowKey, Session,
 };
 use crate::row::{Row, RowError};
+use leasehold_model::host::Host;
+use leasehold_model::network::Network;
 use leasehold_proto::convert::{ConvertError, address};
-use leasehold_proto::host::Host;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::lease::TYPICAL_LEASE_LEN;
-use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;

@@ -5,9 +5,9 @@ use crate::machine::outcome::Applied;
 use crate::machine::tables::{
     Cluster, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable, SessionTable,
 };
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
+use leasehold_model::session::{PreviousSession, RangeRecord};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{PreviousSession, RangeRecord};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 
 /// Where a frontend's latest session comes from.

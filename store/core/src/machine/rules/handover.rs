@@ -14,10 +14,10 @@ use crate::machine::tables::{
     Cluster, DataLoss, OldFrontend, OldFrontends, PoolTable, RangeTable, RangeUse, RowKey, Session,
     SessionTable, UNRELATED,
 };
+use leasehold_model::network::Network;
+use leasehold_model::session::{Handover, HandoverHeader, RangeRecord};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
-use leasehold_proto::network::Network;
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{Handover, HandoverHeader, RangeRecord};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, RangeId};
 use leasehold_proto::v1::{self, HostChange};

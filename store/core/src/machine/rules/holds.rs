@@ -8,11 +8,11 @@ use crate::machine::outcome::OverrideRefusal;
 use crate::machine::tables::{
     Cluster, DataLoss, Hold, LeaseTable, PoolTable, PromiseLimits, ReservationTable,
 };
-use leasehold_proto::host::FixedBounds;
-use leasehold_proto::network::auto::configured_name;
-use leasehold_proto::pool::Pool;
+use leasehold_model::host::FixedBounds;
+use leasehold_model::network::auto::configured_name;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{Handover, HandoverHeader, Span};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{Handover, HandoverHeader, Span};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;

@@ -6,11 +6,11 @@
 use super::leases::writer::stamp;
 use crate::machine::format::FORMAT_LINES;
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, SessionTable};
+use leasehold_model::host::{Access, HostKey, Reservation};
+use leasehold_model::line::Line;
+use leasehold_model::pool::Pool;
 use leasehold_proto::convert::{self, ConvertError};
-use leasehold_proto::host::{Access, HostKey, Reservation};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
-use leasehold_proto::line::Line;
-use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, UpdateSeq,

@@ -2,9 +2,9 @@
 
 use super::hosts::lookup::host_with;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
+use leasehold_model::network::names::FLAG_N;
 use leasehold_proto::lease::Lease;
-use leasehold_proto::network::names::FLAG_N;
 use leasehold_proto::v1::{self, NameClaim, NameState};
 use std::sync::Arc;
 

@@ -13,12 +13,12 @@ use crate::machine::outcome::{Event, HeldChange, Outcome};
 use crate::machine::tables::{
     Cluster, HostTable, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates,
 };
+use leasehold_model::host::HostEvent;
+use leasehold_model::network::Network;
+use leasehold_model::network::names::FLAG_S;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::convert;
-use leasehold_proto::host::HostEvent;
 use leasehold_proto::lease::Lease;
-use leasehold_proto::network::Network;
-use leasehold_proto::network::names::FLAG_S;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{LinkId, Prefix};
 use leasehold_proto::v1::{self, ConflictResolution, NameClaim, NameRow, UpdateState, ZoneUpdate};
 use std::cmp::Ordering;

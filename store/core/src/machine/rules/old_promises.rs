@@ -9,7 +9,7 @@ use crate::machine::format::FORMAT_POOL_WAITS;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, ReservationTable, RowKey,
 };
-use leasehold_proto::session::{HandoverHeader, Unseen};
+use leasehold_model::session::{HandoverHeader, Unseen};
 use leasehold_proto::time::ClusterTime;
 use std::time::Duration;
 

@@ -5,10 +5,10 @@
 
 use crate::machine::outcome::{Applied, Audience, Outcome, ReconfigureRefusal};
 use crate::machine::tables::{Cluster, PoolTable};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::reconfigure::{
     ReconfigureCommand, ReconfigureMessage, ReconfigureScope, ReconfigureSecret, replay_for_command,
 };
-use leasehold_proto::session::StoreEvent;
 use std::sync::Arc;
 
 /// Stores a secret if there is none yet. A stored one is never replaced, because clients have keys that were

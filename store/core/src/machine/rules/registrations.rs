@@ -20,9 +20,9 @@ use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable, Timer, Timers,
 };
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, Prefix, RelationshipId};
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! What this node records for metrics, the lease history and hooks. It is not saved in rows.
 
 use crate::machine::outcome::Change;
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::LeaseUpdate;
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::Prefix;
 use std::collections::{BTreeMap, BTreeSet};
 

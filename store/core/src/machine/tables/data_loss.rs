@@ -2,9 +2,9 @@
 //! frontend that supplied it forgets it when it restarts.
 
 use super::address_spans::AddressSpans;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::pool::Pool;
-use leasehold_proto::session::PreviousSession;
 use leasehold_proto::types::{Epoch, FrontendId};
 use leasehold_proto::v1;
 

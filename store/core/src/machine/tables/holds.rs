@@ -3,8 +3,8 @@
 //! Holds belong to addresses, so they outlast any change to the pools. They only shorten the cluster's overall wait,
 //! which applies in full to addresses without one.
 
+use leasehold_model::session::Span;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::session::Span;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The table of store-managed hosts. Hosts from the network file are kept in the network.
 
 use crate::machine::error::IndexError;
-use leasehold_proto::host::{Host, HostIndex, HostKey, HostName};
-use leasehold_proto::lookup::AnswerKeys;
+use leasehold_model::host::{Host, HostIndex, HostKey, HostName};
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::sorted_table::{Keyed, SortedTable};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -4,7 +4,7 @@
 //! session that has not acknowledged it. The current values apply to the others, which have reported all their
 //! earlier promises.
 
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Which frontends of a lost cluster have handed over their state after a restore.
 
 use super::address_spans::AddressSpans;
+use leasehold_model::session::Span;
 use leasehold_proto::convert::{ConvertError, address};
-use leasehold_proto::session::Span;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, Prefix, RelationshipId};
 use leasehold_proto::v1;

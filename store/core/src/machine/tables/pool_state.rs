@@ -1,9 +1,9 @@
 //! The state of a pool generation, and its row.
 
 use super::limits::{PromiseLimits, UnackedLimits};
+use leasehold_model::network::stored_pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::convert::{ConvertError, address};
-use leasehold_proto::network::stored_pool;
-use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{Epoch, LinkId, LogIndex, Prefix, RelationshipId};

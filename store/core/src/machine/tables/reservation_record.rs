@@ -1,7 +1,7 @@
 //! The store's record of a reservation, and its row.
 
+use leasehold_model::host::{Access, FixedBounds, Reservation};
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::host::{Access, FixedBounds, Reservation};
 use leasehold_proto::lease::Confirmation;
 use leasehold_proto::sorted_table::Keyed;
 use leasehold_proto::time::ClusterTime;

@@ -1,8 +1,8 @@
 //! The session table, which also tracks each frontend's current session and each relationship's members.
 
 use super::records::Records;
+use leasehold_model::session::HostProof;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::session::HostProof;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, RangeId, RelationshipId, UpdateSeq};
 use leasehold_proto::v1;

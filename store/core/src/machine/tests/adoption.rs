@@ -1,8 +1,8 @@
 //! R7: adopting a lease that was promised and never committed.
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address};
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::types::Epoch;
 
 /// `a` has crashed and opened a new session, and its old range is closed. `b` is its partner.

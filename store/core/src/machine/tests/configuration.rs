@@ -2,8 +2,8 @@
 
 use super::fixture::{Fixture, address, network, network_command};
 use crate::machine::{Bootstrap, Command, FORMAT_FIRST, NetworkRefusal, Outcome};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::ClusterId;
 
 #[test]

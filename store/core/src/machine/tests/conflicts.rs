@@ -2,8 +2,8 @@
 
 use super::fixture::{Fixture, address, frontend, network};
 use crate::machine::{Command, ConflictKind, Machine};
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 
 #[test]

@@ -3,10 +3,10 @@
 use crate::machine::{
     Applied, Audience, Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, invariants,
 };
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{
+use leasehold_model::session::{
     BatchOutcome, HostProof, RangeRequest, SessionBatch, StoreEvent, UpdateRefusal,
 };
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, PoolId, Prefix, RangeId,
@@ -77,7 +77,7 @@ pub(super) fn network() -> v1::Network {
 
 /// The command that applies a network, with its defaults filled in.
 pub(super) fn network_command(mut network: v1::Network) -> Command {
-    leasehold_proto::network::fill_defaults(&mut network);
+    leasehold_model::network::fill_defaults(&mut network);
     Command::ApplyNetwork { expected_version: 0, network: Box::new(network), about: Default::default() }
 }
 

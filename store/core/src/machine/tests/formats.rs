@@ -5,9 +5,9 @@ use crate::machine::{
     Command, CommandBatch, CommandError, FORMAT_FIRST, FORMAT_VERSION, FormatError, Machine, NetworkRefusal,
     Outcome,
 };
+use leasehold_model::network::fill_defaults;
+use leasehold_model::session::RangeRequest;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::network::fill_defaults;
-use leasehold_proto::session::RangeRequest;
 use leasehold_proto::v1;
 use prost::Message;
 use std::sync::Arc;

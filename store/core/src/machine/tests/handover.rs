@@ -3,9 +3,9 @@
 use super::fixture::{Fixture, address, frontend, network};
 use super::restore::{restore_with, wait_secs};
 use crate::machine::RestoreOptions;
+use leasehold_model::session::{Handover, RangeRecord};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::registration::RegistrationUpdate;
-use leasehold_proto::session::{Handover, RangeRecord};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LinkId, RangeId};
 

@@ -3,8 +3,8 @@
 use super::fixture::{Fixture, VALID_SECS, address};
 use super::restore::restore_with;
 use crate::machine::{Command, Outcome, RestoreOptions};
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, Prefix};
 use leasehold_proto::v1::ChangeKind::{self, Declined, Ended, Expired, Leased, Released, Renewed};

@@ -2,9 +2,9 @@
 
 use super::fixture::{Fixture, VALID_SECS, address};
 use crate::machine::{Command, Outcome};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1::ImportChange::{Ended, Fixed, Known, Refused, Taken, Withdrawn};
 use leasehold_proto::v1::{self, ChangeKind, ImportChange};

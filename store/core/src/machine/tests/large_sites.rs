@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, bits, frontend, network};
 use crate::machine::{Applied, Command, RangeStatus, STEP_MAX};
-use leasehold_proto::session::{FileAuthor, HostProof, RangeRequest, StoreEvent, WorkingSet};
+use leasehold_model::session::{FileAuthor, HostProof, RangeRequest, StoreEvent, WorkingSet};
 use leasehold_proto::types::{ClusterId, Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 

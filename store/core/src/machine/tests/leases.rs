@@ -1,8 +1,8 @@
 //! Promises, renewals by the partner, releases, expiry and freeing.
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, network};
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::Epoch;
 

@@ -2,8 +2,8 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address, frontend, network};
 use crate::machine::Command;
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::Epoch;
 use std::sync::Arc;
 

@@ -45,7 +45,7 @@ impl Machine {
     /// The checks that the leader makes before it proposes a configuration.
     fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
         super::accept_network(wire.clone())?;
-        let new = leasehold_proto::network::Network::from_wire(&self.expand(wire)).unwrap();
+        let new = leasehold_model::network::Network::from_wire(&self.expand(wire)).unwrap();
         let (renumbered, hosts) = (self.fit_hosts(&new)?, Vec::from_iter(self.hosts_after("").cloned()));
         self.network().map_or(Ok(()), |old| super::check_store_hosts(old, &hosts, &new, &renumbered))
     }

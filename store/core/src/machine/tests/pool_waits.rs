@@ -4,8 +4,8 @@ use super::fixture::{Fixture, VALID_SECS, address, bits, network};
 use super::restore::{restore_with, wait_secs};
 use super::unconfirmed::aged;
 use crate::machine::{Command, FORMAT_VERSION, Outcome, OverrideRefusal, RestoreOptions, STEP_MAX, Vouch};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Confirmation, LeaseState, UpdateKind};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 

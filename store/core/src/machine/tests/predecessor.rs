@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, frontend};
 use crate::machine::{Command, JournalOffer, Outcome, RangeStatus};
-use leasehold_proto::session::{FileAuthor, HostProof, JournalSummary, SessionBatch, WorkingSet};
+use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, SessionBatch, WorkingSet};
 use leasehold_proto::types::{ClusterId, Epoch, UpdateSeq};
 use std::sync::Arc;
 

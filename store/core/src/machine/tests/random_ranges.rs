@@ -3,8 +3,8 @@
 use super::fixture::{Fixture, address, bits, slash};
 use super::restore::restore_with;
 use crate::machine::{Command, FORMAT_VERSION, RestoreOptions};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, Prefix, RangeId};
 use leasehold_proto::v1;
 

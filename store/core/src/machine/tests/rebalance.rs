@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, address, bits, network};
 use crate::machine::{Command, NetworkRefusal, Outcome};
-use leasehold_proto::session::StoreEvent;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::types::{Epoch, PoolId};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ fn auto_network(frontends: &[&str]) -> v1::Network {
 
 fn partners(fx: &Fixture) -> Vec<(String, BTreeSet<String>)> {
     let network = fx.machine.network().unwrap();
-    let members = |r: &leasehold_proto::network::Relationship| {
+    let members = |r: &leasehold_model::network::Relationship| {
         std::iter::once(&r.primary).chain(&r.secondary).map(ToString::to_string).collect()
     };
     network.relationships.iter().map(|r| (r.name.clone(), members(r))).collect()

@@ -4,10 +4,10 @@ use super::fixture::{Fixture, address};
 use crate::machine::{
     Applied, Audience, Bootstrap, Command, OldRows, Outcome, ReconfigureRefusal, RestoreOptions,
 };
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::reconfigure::{
     ReconfigureCommand, ReconfigureMessage, ReconfigureScope, ReconfigureSecret,
 };
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Duid, LinkId, PoolId};
 use std::sync::Arc;
 

@@ -4,9 +4,9 @@ use super::fixture::{Fixture, address, bits, network};
 use crate::machine::{
     Applied, Audience, Bootstrap, Command, FORMAT_VERSION, Machine, Outcome, RestoreOptions,
 };
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData, UpdateKind};
 use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Duid, Epoch, IaKind, LinkId, Prefix};
 use leasehold_proto::v1;

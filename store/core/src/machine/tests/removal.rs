@@ -2,8 +2,8 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, VALID_SECS, address, frontend, network};
 use crate::machine::{Command, DeclareRefusal, Outcome};
+use leasehold_model::session::HostProof;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::HostProof;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1::PoolChange;
@@ -85,7 +85,7 @@ fn network_change_can_be_previewed() {
     }
     let bits_of = |last: u16| address(last).bits().to_be_bytes().to_vec();
     let preview = |fx: &Fixture, mut network: leasehold_proto::v1::Network| {
-        leasehold_proto::network::fill_defaults(&mut network);
+        leasehold_model::network::fill_defaults(&mut network);
         fx.machine.consequences(&network)
     };
     let unchanged = PoolChange { pool: "pool".into(), leases: 3, ..PoolChange::default() };
@@ -188,7 +188,7 @@ fn preview_reports_moves_when_first_open_pool_is_added() {
     let mut wire = network();
     wire.classes.push(leasehold_proto::v1::Class { name: "staff".into(), ..Default::default() });
     wire.pools[0].classes.push("staff".into());
-    leasehold_proto::network::fill_defaults(&mut wire);
+    leasehold_model::network::fill_defaults(&mut wire);
     let mut fx = Fixture::new();
     fx.configure(&wire);
     let a = fx.open("a");

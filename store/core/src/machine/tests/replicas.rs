@@ -2,8 +2,8 @@
 
 use super::fixture::{address, frontend, network, network_command};
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine, invariants};
+use leasehold_model::session::{HostProof, RangeRequest, SessionBatch};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{HostProof, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq,

@@ -2,8 +2,8 @@
 
 use super::fixture::{Fixture, address, bits, ending_at, network};
 use crate::machine::{Machine, Outcome};
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::{Epoch, Prefix, RangeId};
 use leasehold_proto::v1;
 

@@ -7,10 +7,10 @@
 
 use super::fixture::{network, network_command};
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine, Outcome, invariants};
+use leasehold_model::network::Network;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{RangeRequest, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::network::Network;
-use leasehold_proto::pool::Pool;
-use leasehold_proto::session::{RangeRequest, SessionBatch, StoreEvent};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,

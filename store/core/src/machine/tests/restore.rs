@@ -4,8 +4,8 @@ use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, fro
 use crate::machine::{
     Bootstrap, Command, CommandBatch, Machine, OldRows, Outcome, RestoreOptions, invariants,
 };
+use leasehold_model::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;

@@ -2,8 +2,8 @@
 
 use super::fixture::{Fixture, address, network};
 use crate::machine::outcome::Applied;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::Epoch;
 
 /// A pool that keeps two free leases, and a session that owns its first 16 addresses.

@@ -2,8 +2,8 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address, bits, ending_at, network};
 use crate::machine::{Audience, ClosedUntil, Machine, PoolView};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 

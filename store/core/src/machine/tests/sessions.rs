@@ -2,8 +2,8 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address};
 use crate::machine::{Command, Outcome, RangeStatus};
+use leasehold_model::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::lifetimes::Timing;
-use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{LogIndex, UpdateSeq};
 use std::sync::Arc;
 use std::time::Duration;

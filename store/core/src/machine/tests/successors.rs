@@ -2,8 +2,8 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address, ending_at, network, network_command};
 use crate::machine::Audience;
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{Epoch, PoolId, Prefix};
 use leasehold_proto::v1;
 

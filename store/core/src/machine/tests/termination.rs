@@ -3,9 +3,9 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, frontend, network};
 use crate::machine::{Applied, Command, DeclareRefusal, Outcome, RangeStatus};
+use leasehold_model::session::{HostProof, StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::lifetimes::Timing;
-use leasehold_proto::session::{HostProof, StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{Epoch, RangeId};
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 use super::fixture::{Fixture, address};
 use super::restore::{restore_with, wait_secs};
 use crate::machine::{ConflictKind, RestoreOptions};
+use leasehold_model::session::Handover;
+use leasehold_model::session::UpdateRefusal::NotAdopted;
 use leasehold_proto::lease::Confirmation::{self, Confirmed, Disputed, Outdated, Restored};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::Handover;
-use leasehold_proto::session::UpdateRefusal::NotAdopted;
 use std::time::Duration;
 
 const HELD: u16 = 0x10;

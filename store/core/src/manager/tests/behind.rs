@@ -1,7 +1,7 @@
 //! Tests for sessions that are ahead of the node, and for the scope of lookups.
 
 use super::world::{World, id, network, with_standalone};
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::types::{Epoch, LogIndex};
 
 /// If a stale leader resumed the session, the frontend would forget acknowledgements from the new leader, which may

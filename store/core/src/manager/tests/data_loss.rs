@@ -3,12 +3,12 @@
 use super::world::{World, events, id, name, network};
 use crate::machine::{Command, Machine};
 use crate::manager::ManagerSettings;
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::Access;
-use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{
+use leasehold_model::host::Access;
+use leasehold_model::session::{
     FromStore, Hello, PreviousSession, RangeRequest, RefusalReason, StoreEvent, ToStore,
 };
+use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::world::{World, id, name};
 use crate::machine::{Bootstrap, Command, Machine, OldRows};
+use leasehold_model::host::{HostEvent, HostKey};
+use leasehold_model::session::{FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::host::{HostEvent, HostKey};
-use leasehold_proto::session::{FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! R7: routing of inquiries about unrecorded leases.
 
 use super::world::{World, id};
-use leasehold_proto::session::{FromStore, Inquiry, ToStore};
+use leasehold_model::session::{FromStore, Inquiry, ToStore};
 use leasehold_proto::types::Epoch;
 
 /// Sends an inquiry from `fe-b` without committing anything.

@@ -2,7 +2,7 @@
 
 use super::world::{World, id, name};
 use crate::manager::{ConnectionId, LinkDownReason};
-use leasehold_proto::session::{FromStore, InterfaceHealth, LinkReport, Liveness};
+use leasehold_model::session::{FromStore, InterfaceHealth, LinkReport, Liveness};
 use leasehold_proto::types::{Epoch, LinkId};
 use proptest::prelude::*;
 use std::time::Duration;

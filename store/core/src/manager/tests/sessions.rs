@@ -1,8 +1,8 @@
 //! Opening, resuming, superseding and refusing sessions.
 
 use super::world::{World, acked_batches, entries, events, id, name, network, with_standalone};
+use leasehold_model::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::time::Duration;
 

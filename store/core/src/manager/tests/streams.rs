@@ -2,8 +2,8 @@
 
 use super::world::{World, acked_batches, entries, id};
 use crate::manager::ManagerSettings;
+use leasehold_model::session::{FromStore, StoreEvent, ToStore};
 use leasehold_proto::lease::{Lease, LeaseState, UpdateKind};
-use leasehold_proto::session::{FromStore, StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, LogIndex, Prefix};
 use std::collections::BTreeMap;
 use std::sync::Arc;

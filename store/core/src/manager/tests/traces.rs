@@ -2,7 +2,7 @@
 
 use super::world::{World, id, name};
 use crate::manager::{TraceId, TraceOutput, TraceRefusal};
-use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::trace::{TRACES_MAX, TraceReport, TracedClient};
 use leasehold_proto::v1;
 

@@ -1,7 +1,7 @@
 //! Frontends that are not in the configuration are refused until they are added.
 
 use super::world::{World, id, network};
-use leasehold_proto::session::{FromStore, RefusalReason, StoreEvent};
+use leasehold_model::session::{FromStore, RefusalReason, StoreEvent};
 
 /// Asserts that no configuration was sent, and returns the refusal message, if any.
 fn refusal(messages: &[FromStore]) -> Option<String> {

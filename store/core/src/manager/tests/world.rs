@@ -2,11 +2,11 @@
 
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine};
 use crate::manager::{ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token};
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{
+use leasehold_model::session::{
     FromStore, Heartbeat, Hello, RangeRequest, SessionBatch, StoreEvent, StreamEntry, ToStore, Welcome,
 };
+use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
@@ -124,7 +124,7 @@ impl World {
     }
 
     pub(super) fn apply_network(&mut self, mut network: v1::Network) {
-        leasehold_proto::network::fill_defaults(&mut network);
+        leasehold_model::network::fill_defaults(&mut network);
         self.apply(vec![Command::ApplyNetwork {
             expected_version: 0,
             network: Box::new(network),

@@ -6,7 +6,7 @@
 use crate::sim::clock::{Nanos, ms};
 use crate::sim::oracle::Promiser;
 use crate::sim::world::{World, trace};
-use leasehold_proto::session::Hello;
+use leasehold_model::session::Hello;
 use leasehold_proto::types::{LogIndex, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,7 +18,7 @@ use super::store::{Image, Position};
 use super::world::{Event, World, trace};
 use checker::Unreported;
 use exceptions::{Contact, Exceptions};
-use leasehold_proto::session::PreviousSession;
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::types::{ClusterId, FrontendId, Prefix};
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};

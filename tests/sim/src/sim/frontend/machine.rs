@@ -5,7 +5,7 @@ use crate::sim::clock::{ms, secs};
 use crate::sim::faults::Fault;
 use crate::sim::plan::Plan;
 use crate::sim::world::World;
-use leasehold_proto::session::SessionBatch;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::types::UpdateSeq;
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;

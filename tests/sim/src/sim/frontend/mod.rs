@@ -22,8 +22,8 @@ use leasehold_frontend_core::codec::Discard;
 use leasehold_frontend_core::codec::wire::SERVER_PORT;
 use leasehold_frontend_core::engine::leases::Notification;
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::network::Network;
-use leasehold_proto::session::{
+use leasehold_model::network::Network;
+use leasehold_model::session::{
     FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, ToStore,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};

@@ -2,7 +2,7 @@
 
 use crate::sim::clock::{Nanos, secs};
 use crate::sim::world::{World, trace};
-use leasehold_proto::host::{Access, HostEvent, HostKey, Reservation};
+use leasehold_model::host::{Access, HostEvent, HostKey, Reservation};
 use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::Obstacle;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::sim::client::Attachment;
 use crate::sim::world::{World, trace};
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Command;

@@ -3,8 +3,8 @@
 use crate::sim::clock::Nanos;
 use crate::sim::quirks::IN_FLIGHT_MAX;
 use crate::sim::world::World;
-use leasehold_proto::host::{HostEvent, Reservation};
-use leasehold_proto::session::{FromStore, StoreEvent};
+use leasehold_model::host::{HostEvent, Reservation};
+use leasehold_model::session::{FromStore, StoreEvent};
 use leasehold_proto::types::Prefix;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -12,7 +12,7 @@ pub(super) use edits::HostEdit;
 use super::clock::{Nanos, secs};
 use super::plan::{Plan, Step};
 use super::world::World;
-use leasehold_proto::host::{Access, HostKey, KeyField, Reservation};
+use leasehold_model::host::{Access, HostKey, KeyField, Reservation};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;

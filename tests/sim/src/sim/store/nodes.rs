@@ -6,7 +6,7 @@
 use super::{Image, Pending, manager_settings, node_name};
 use crate::sim::clock::{Nanos, ms};
 use crate::sim::world::{Event, World, trace};
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 use leasehold_store_core::machine::{Command, CommandBatch, Machine};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, SessionManager, Token};
 use rand::Rng;

@@ -2,9 +2,9 @@
 
 use super::{TIMEOUT, assert_renews, bound_clients, secs};
 use leasehold_frontend_core::codec::wire::msg;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, switch_off};
-use leasehold_proto::session::SessionBatch;
 use leasehold_proto::types::{Prefix, UpdateSeq};
 use leasehold_sim::disk::{Disk, DiskHealth};
 use leasehold_sim::pair::{Client, Pair, network};

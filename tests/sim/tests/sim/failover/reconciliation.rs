@@ -2,8 +2,8 @@
 
 use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs};
 use leasehold_frontend_core::codec::wire::msg;
+use leasehold_model::session::HostProof;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::HostProof;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, network};

@@ -2,8 +2,8 @@
 
 use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs};
 use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_model::network::Network;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::RangeStatus;

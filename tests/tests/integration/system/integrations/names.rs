@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use leasehold_proto::network::names::{FLAG_N, reverse_name};
+use leasehold_model::network::names::{FLAG_N, reverse_name};
 use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 

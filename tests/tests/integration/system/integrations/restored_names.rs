@@ -1,7 +1,7 @@
 //! DNS records after the store has lost data.
 
 use anyhow::{Result, ensure};
-use leasehold_proto::network::names::FLAG_N;
+use leasehold_model::network::names::FLAG_N;
 use leasehold_tests::disasters::Disaster;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 

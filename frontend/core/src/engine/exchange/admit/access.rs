@@ -9,7 +9,7 @@ use crate::engine::exchange::config::topology::Topology;
 use crate::engine::exchange::message::Sender;
 use crate::engine::leases::{path_to_port, write_path};
 use crate::engine::packet::Packet;
-use leasehold_proto::network::Limits;
+use leasehold_model::network::Limits;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LinkId;
 use siphasher::sip::SipHasher13;

@@ -7,11 +7,11 @@ use super::line;
 use crate::codec::{ClientMessage, Discard, RelayChain, RelayLevel};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::leases::Leases;
-use leasehold_proto::host::{Host, HostKey, KeyField, KeyFields};
-use leasehold_proto::line::{Line, PSEUDO_DUID_TYPE};
-use leasehold_proto::lookup::AnswerKeys;
-use leasehold_proto::network::Link;
-use leasehold_proto::session::HOST_KEYS_MAX;
+use leasehold_model::host::{Host, HostKey, KeyField, KeyFields};
+use leasehold_model::line::{Line, PSEUDO_DUID_TYPE};
+use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::network::Link;
+use leasehold_model::session::HOST_KEYS_MAX;
 use smallvec::SmallVec;
 use std::sync::Arc;
 

@@ -10,11 +10,11 @@ use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::relay_data;
 use crate::engine::exchange::responder::recent::RecentMap;
 use crate::engine::leases::Leases;
-use leasehold_proto::host::Host;
-use leasehold_proto::line::Line;
-use leasehold_proto::lookup::{AnswerKeys, LinkLookup, port_of};
-use leasehold_proto::network::{Link, Network};
-use leasehold_proto::session::ToStore;
+use leasehold_model::host::Host;
+use leasehold_model::line::Line;
+use leasehold_model::lookup::{AnswerKeys, LinkLookup, is_for_port, port_of};
+use leasehold_model::network::{Link, Network};
+use leasehold_model::session::ToStore;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LinkId;
 use leasehold_proto::v1::{self, LookupOutcome};
@@ -101,7 +101,7 @@ impl Queries {
                 port_of(data.relay_chain)
             })
             .unwrap_or_default();
-            if answer.is_for_port(&port) {
+            if is_for_port(answer, &port) {
                 return Ok(Admission::Serve(host, &[]));
             }
         }

@@ -11,7 +11,7 @@ use crate::engine::exchange::admit::host::{self, ClientInterface};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
 use crate::engine::leases::{FixedRequest, Leases, NoFixed};
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::lease::{LeaseExtra, UpdateKind};
 use leasehold_proto::types::{PoolId, Prefix};
 use smallvec::SmallVec;

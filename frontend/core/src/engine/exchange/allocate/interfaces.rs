@@ -8,7 +8,7 @@ use crate::codec::{Ia, MessageKind};
 use crate::engine::exchange::admit::host::ClientInterface;
 use crate::engine::exchange::message::listed_prefixes;
 use crate::engine::leases::Leases;
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use leasehold_proto::types::Prefix;
 
 /// Whether another interface of the host may be using a reserved address or prefix.

@@ -21,8 +21,8 @@ use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
 use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease, ReplyEffects};
+use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 

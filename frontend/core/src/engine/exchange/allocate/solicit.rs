@@ -16,7 +16,7 @@ use super::request::{self, IaLeases};
 use crate::codec::Ia;
 use crate::engine::exchange::message::Prefixes;
 use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, ReplyEffects};
-use leasehold_proto::network::Answering;
+use leasehold_model::network::Answering;
 use leasehold_proto::types::Prefix;
 
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {

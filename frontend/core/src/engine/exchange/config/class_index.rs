@@ -1,7 +1,7 @@
 //! The configured classes, and the sets of them to which links and pools are restricted (SV-157).
 
-use leasehold_proto::expression::ExpressionIndex;
-use leasehold_proto::network::{ClientTest, Network};
+use leasehold_model::expression::ExpressionIndex;
+use leasehold_model::network::{ClientTest, Network};
 
 /// The classes of a configuration, indexed for the packet path.
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 //! Pools with an excluded prefix serve only clients that request the Prefix Exclude option (PD-08).
 
 use super::class_index::Audience;
-use leasehold_proto::host::Host;
-use leasehold_proto::network::auto::configured_name;
-use leasehold_proto::network::{Link, Network};
-use leasehold_proto::pool::Pool;
+use leasehold_model::host::Host;
+use leasehold_model::network::auto::configured_name;
+use leasehold_model::network::{Link, Network};
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{IaKind, PoolId};
 use smallvec::SmallVec;
 

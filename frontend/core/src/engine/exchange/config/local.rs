@@ -3,7 +3,7 @@
 use super::position::LinkAt;
 use super::topology::Topology;
 use crate::engine::packet::Interface;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::ClientField;
 use std::collections::BTreeMap;

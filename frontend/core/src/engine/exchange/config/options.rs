@@ -7,9 +7,9 @@
 use super::position::LinkAt;
 use crate::codec::Oro;
 use crate::codec::wire::opt;
-use leasehold_proto::expression::ValueExpression;
-use leasehold_proto::network::{Link, Network};
-use leasehold_proto::options::{Dictionary, OptionValue, Options, inherit_data};
+use leasehold_model::expression::ValueExpression;
+use leasehold_model::network::{Link, Network};
+use leasehold_model::options::{Dictionary, OptionValue, Options, inherit_data};
 use leasehold_proto::types::PoolId;
 use leasehold_proto::v1::{ComputedOption, OptionPath};
 use smallvec::SmallVec;

@@ -25,7 +25,7 @@ use crate::engine::exchange::responder::hold_queue::WaitReason;
 use crate::engine::exchange::responder::rule::{Deferral, Hold};
 use crate::engine::exchange::responder::selection::{Claim, Selection, other_servers};
 use crate::engine::leases::{Leases, NoLease, ReplyEffects};
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
 

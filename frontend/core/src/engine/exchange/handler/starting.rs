@@ -10,7 +10,7 @@ use crate::engine::exchange::responder::attempt::message_key;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
 use crate::engine::exchange::responder::selection::ClientIdentity;
 use crate::engine::leases::HandoverState;
-use leasehold_proto::network::Link;
+use leasehold_model::network::Link;
 use leasehold_proto::v1::QueryTag;
 
 impl Handler<'_> {

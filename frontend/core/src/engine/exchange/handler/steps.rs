@@ -16,7 +16,7 @@ use crate::engine::exchange::responder::hold_queue::WaitReason;
 use crate::engine::exchange::responder::selection::ClientIdentity;
 use crate::engine::packet::Packet;
 use crate::engine::relays;
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
 use std::sync::Arc;
 
 impl<'e> Handler<'e> {

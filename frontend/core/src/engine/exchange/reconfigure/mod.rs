@@ -18,7 +18,7 @@ use crate::codec::wire::{msg, opt};
 use crate::codec::{ClientMessage, EncodeError, MessageKind, Writer};
 use clients::{Clients, Target};
 use hashbrown::HashSet;
-use leasehold_proto::network::{Link, Relationship};
+use leasehold_model::network::{Link, Relationship};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret, replay_for_key};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, LinkId, RelationshipId};

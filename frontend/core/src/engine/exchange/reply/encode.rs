@@ -14,8 +14,8 @@ use crate::engine::exchange::allocate::plan::{Body, IaAnswer, LeaseEntry, Plan, 
 use crate::engine::exchange::config::options::{OptionSet, for_each_selected};
 use crate::engine::exchange::locate::comes_from_neighbour;
 use crate::engine::packet::{Packet, ReplyTo};
-use leasehold_proto::options::catalogue::{Multiplicity, by_code};
-use leasehold_proto::options::{enterprise_of, is_requestable};
+use leasehold_model::options::catalogue::{Multiplicity, by_code};
+use leasehold_model::options::{enterprise_of, is_requestable};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;

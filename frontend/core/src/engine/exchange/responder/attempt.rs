@@ -2,7 +2,7 @@
 
 use super::recent::RecentMap;
 use crate::codec::{ClientMessage, MessageKind};
-use leasehold_proto::network::Relationship;
+use leasehold_model::network::Relationship;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use super::selection::{Selection, is_preferred};
 use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::leases::{Leases, ServiceStatus};
 use hashbrown::HashMap;
-use leasehold_proto::network::Answering;
+use leasehold_model::network::Answering;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 

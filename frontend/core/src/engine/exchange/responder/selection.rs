@@ -18,9 +18,9 @@ use crate::engine::exchange::config::topology::{LinkAndServer, Topology};
 use crate::engine::exchange::message::listed_prefixes;
 use crate::engine::leases::{Leases, ServiceStatus};
 use crate::engine::packet::Packet;
-use leasehold_proto::line::Line;
-use leasehold_proto::network::{Answering, BucketMode, Relationship};
-use leasehold_proto::pool::Pool;
+use leasehold_model::line::Line;
+use leasehold_model::network::{Answering, BucketMode, Relationship};
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{FrontendId, Prefix};
 use siphasher::sip::SipHasher24;
 

@@ -6,8 +6,8 @@ use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, opt};
 use crate::engine::Interface;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1;
 use std::sync::Arc;
 

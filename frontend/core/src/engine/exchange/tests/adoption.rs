@@ -4,10 +4,10 @@ use super::fixture::{ADDRESSES, network, prefix};
 use super::message::{DUID, OTHER_DUID, Response};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{
+use leasehold_model::session::{
     BatchOutcome, FromStore, SessionBatch, StoreEvent, StreamEntry, ToStore, UpdateOutcome, UpdateRefusal,
 };
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::sync::Arc;
 

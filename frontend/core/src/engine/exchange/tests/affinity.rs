@@ -3,8 +3,8 @@
 use super::fixture::{ADDRESSES, SERVER_DUID, ip, network, prefix, validated};
 use super::{Fixture, Msg};
 use crate::codec::wire::msg;
+use leasehold_model::session::{FromStore, LoadChunk, RangeRecord, StoreEvent};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{FromStore, LoadChunk, RangeRecord, StoreEvent};
 use leasehold_proto::types::{Epoch, IaKind, Prefix, RangeId};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@ use super::fixture::{SERVER_DUID, ip, network};
 use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{msg, opt};
 use crate::engine::{Packet, ReplySink, ReplyTo};
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 use leasehold_proto::v1;
 
 struct CountingSink {

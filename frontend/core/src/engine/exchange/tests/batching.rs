@@ -5,9 +5,9 @@ use super::fixture::network;
 use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg};
 use crate::engine::Limits;
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{StoreEvent, ToStore};
 use std::time::Duration;
 
 fn fixture(commit_wait_ms: u32, updates_per_batch_max: usize) -> Fixture {

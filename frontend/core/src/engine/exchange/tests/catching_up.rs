@@ -5,9 +5,9 @@ use super::fixture::{ADDRESSES, LAN, SERVER_DUID, network, prefix, validated};
 use super::message::{DUID, relayed};
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
-use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::{IaKind, LogIndex, PoolId};
 use std::time::Duration;
 

@@ -236,8 +236,8 @@ fn sv_157_former_class_member_is_moved_at_renewal() {
 }
 
 fn is_released(fx: &mut Fixture, address: &str) -> bool {
+    use leasehold_model::session::ToStore;
     use leasehold_proto::lease::UpdateKind;
-    use leasehold_proto::session::ToStore;
     fx.drain();
     fx.to_store.iter().any(|message| match message {
         ToStore::Batch(batch) => {

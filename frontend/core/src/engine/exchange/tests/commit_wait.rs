@@ -4,8 +4,8 @@ use super::fixture::{ADDRESSES, LAN, network, prefix};
 use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::Discard;
+use leasehold_model::session::{BatchOutcome, FromStore, StoreEvent, ToStore, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{BatchOutcome, FromStore, StoreEvent, ToStore, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::types::{Duid, LogIndex};
 use leasehold_proto::v1;
 
@@ -163,12 +163,12 @@ fn fo_903_r4_commit_wait_must_be_shorter_than_send_margin() {
     let refused = |wait_ms: u32| {
         let mut wire = network();
         wire.pools[0].commit_wait_ms = wait_ms;
-        leasehold_proto::network::fill_defaults(&mut wire);
-        let errors = leasehold_proto::network::Network::from_wire(&wire).err().unwrap_or_default();
+        leasehold_model::network::fill_defaults(&mut wire);
+        let errors = leasehold_model::network::Network::from_wire(&wire).err().unwrap_or_default();
         errors.iter().map(|error| (error.item, error.field)).collect::<Vec<_>>()
     };
     assert_eq!(refused(999), []);
-    assert_eq!(refused(1000), [(leasehold_proto::network::Item::Pool(0), "commit_wait")]);
+    assert_eq!(refused(1000), [(leasehold_model::network::Item::Pool(0), "commit_wait")]);
 }
 
 #[test]

@@ -8,9 +8,9 @@ use super::{Fixture, Msg, Response, relayed};
 use crate::codec::wire::{msg, opt, status};
 use crate::codec::{Discard, IaKind};
 use crate::engine::{Engine, Limits, Packet, Settings};
+use leasehold_model::network::{Network, fill_defaults};
+use leasehold_model::session::{BatchOutcome, FromStore, StoreEvent, ToStore, Welcome};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::{Network, fill_defaults};
-use leasehold_proto::session::{BatchOutcome, FromStore, StoreEvent, ToStore, Welcome};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{ClusterId, Duid, Epoch, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
@@ -250,7 +250,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             &mut sink,
         );
         let done = Some(LogIndex(u64::MAX - 100));
-        let load = leasehold_proto::session::LoadChunk {
+        let load = leasehold_model::session::LoadChunk {
             leases: vec![],
             ranges: vec![],
             registrations: vec![],
@@ -271,7 +271,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
                 };
                 let index = LogIndex(u64::MAX - 99 + round);
                 let entry =
-                    leasehold_proto::session::StreamEntry { index, events: vec![StoreEvent::Batch(outcome)] };
+                    leasehold_model::session::StreamEntry { index, events: vec![StoreEvent::Batch(outcome)] };
                 engine.apply(now, FromStore::Entry(entry), &mut sink);
             }
             let message = Msg::request().xid([1, 1, u8::try_from(round).unwrap_or(0)]).na(1, &[]);

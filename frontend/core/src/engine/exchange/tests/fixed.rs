@@ -4,9 +4,9 @@ use super::fixture::{ADDRESSES, EPOCH, frontend, network, options, prefix, valid
 use super::message::{DUID, OTHER_DUID, Response, relayed};
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
-use leasehold_proto::host::{Access, FixedBounds, HostEvent, Reservation};
+use leasehold_model::host::{Access, FixedBounds, HostEvent, Reservation};
+use leasehold_model::session::{FromStore, LoadChunk, RangeRecord, StoreEvent, ToStore, Welcome};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{FromStore, LoadChunk, RangeRecord, StoreEvent, ToStore, Welcome};
 use leasehold_proto::types::{Duid, Epoch, LogIndex, RangeId};
 use leasehold_proto::v1;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) fn host(duid: &[u8], fixed: &[&str]) -> v1::Host {
 
 /// Delivers the store's events for a host and its reservations.
 pub(super) fn reserve(fx: &mut Fixture, host: &v1::Host, access: &Access) -> Vec<Response> {
-    let host: Arc<leasehold_proto::host::Host> = Arc::new(host.try_into().unwrap());
+    let host: Arc<leasehold_model::host::Host> = Arc::new(host.try_into().unwrap());
     fx.event(StoreEvent::Host(HostEvent::Host(Arc::clone(&host))));
     let bounds = FixedBounds::from_wire(AUTONOMY_MS, 4000);
     let reservation = |prefix: &_| Reservation {
@@ -262,7 +262,7 @@ fn answer_requests(fx: &mut Fixture, hosts: &[HostEvent]) -> Vec<Response> {
 
 #[test]
 fn r10_new_session_requests_a_clients_host_while_it_loads() {
-    let printer: Arc<leasehold_proto::host::Host> = Arc::new((&host(DUID, &[OUTSIDE])).try_into().unwrap());
+    let printer: Arc<leasehold_model::host::Host> = Arc::new((&host(DUID, &[OUTSIDE])).try_into().unwrap());
     let reservation = Reservation {
         prefix: prefix(OUTSIDE),
         host: Some(printer.key.clone()),

@@ -7,9 +7,9 @@ use super::{Fixture, Msg};
 use crate::codec::IaKind;
 use crate::codec::wire::msg;
 use crate::engine::Packet;
-use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Duid, LogIndex, PoolId};
 use leasehold_proto::v1;
 

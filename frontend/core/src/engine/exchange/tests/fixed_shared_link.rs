@@ -5,7 +5,7 @@ use super::fixture::{OTHER_SERVER_DUID, network, options, prefix};
 use super::message::DUID;
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
 use leasehold_proto::v1;
 
 const FIXED: &str = "2001:db8:8000:100::/56";

@@ -2,11 +2,11 @@
 
 use super::message::Response;
 use crate::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
-use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::network::{Network, fill_defaults};
-use leasehold_proto::session::{
+use leasehold_model::network::{Network, fill_defaults};
+use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
@@ -400,7 +400,7 @@ impl Fixture {
         links_down: &[LinkId],
         relays_seen: Option<&[&str]>,
     ) -> Vec<Response> {
-        self.apply(FromStore::Liveness(leasehold_proto::session::Liveness {
+        self.apply(FromStore::Liveness(leasehold_model::session::Liveness {
             frontend: frontend(name),
             live,
             links_down: links_down.to_vec(),

@@ -5,11 +5,11 @@ use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::wire::msg;
 use crate::engine::Limits;
-use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{
+use leasehold_model::session::{
     BatchOutcome, FromStore, Handover, LoadChunk, RangeRecord, RefusalReason, Refused, StoreEvent, ToStore,
     Welcome,
 };
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, RangeId};
 
 const LEASES: u8 = 100;

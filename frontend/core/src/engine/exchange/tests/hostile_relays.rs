@@ -5,7 +5,7 @@ use super::hostile::{KINDS, minimal_message, send_checked, unlimited_fixture};
 use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::codec::wire::{RELAY_LEVELS_MAX, msg, opt};
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 
 /// Wraps a message in `levels` Relay-forwards. Only the innermost has a link-address.
 fn nested(levels: usize, inner: &Msg) -> Vec<u8> {

@@ -5,8 +5,8 @@ use super::fixture::{ADDRESSES, network, prefix};
 use super::message::{DUID, OTHER_DUID, Response};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
+use leasehold_model::session::{FromStore, Inquiry, ToStore};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{FromStore, Inquiry, ToStore};
 use leasehold_proto::types::{BindingKey, Duid, Epoch, IaKind, Iaid};
 
 /// In the partner's range.
@@ -59,7 +59,7 @@ fn r5_lease_assigned_by_range_owner_is_extended_once_recorded() {
         assert_eq!(take_inquiries(&mut fx).len(), 1);
         let record =
             fx.lease_record(prefix(PARTNER_ADDR), ADDRESSES, IaKind::Na, client, 1, LeaseState::Active);
-        let answers = fx.event(leasehold_proto::session::StoreEvent::Lease(record.into()));
+        let answers = fx.event(leasehold_model::session::StoreEvent::Lease(record.into()));
         let valid = if client == DUID { 4000 } else { 0 };
         assert_eq!(answers[0].na().lifetimes_of(PARTNER_ADDR).map(|(_, valid)| valid), Some(valid));
     }

@@ -4,8 +4,8 @@ use super::fixture::{ADDRESSES, PREFIXES, SERVER_DUID, ip, network, prefix};
 use super::message::DUID;
 use super::{Fixture, Msg, Response};
 use crate::codec::wire::{msg, status};
+use leasehold_model::session::ToStore;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::ToStore;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
@@ -100,7 +100,7 @@ fn sec_02_renewed_leases_count_towards_limit() {
             LeaseState::Active,
         );
         lease.state_since = leasehold_proto::time::ClusterTime::ZERO;
-        fx.event(leasehold_proto::session::StoreEvent::Lease(std::sync::Arc::new(lease)));
+        fx.event(leasehold_model::session::StoreEvent::Lease(std::sync::Arc::new(lease)));
     }
     assert_eq!(boot(&mut fx, DUID, |m| m.na(8, &[])).na().status, Some(status::NO_ADDRS_AVAIL));
 }

@@ -80,7 +80,7 @@ fn sv_135_unicast_gets_only_use_multicast_and_changes_nothing() {
     }
     fx.drain();
     let reported = fx.to_store.iter().any(|message| match message {
-        leasehold_proto::session::ToStore::Batch(batch) => !batch.updates.is_empty(),
+        leasehold_model::session::ToStore::Batch(batch) => !batch.updates.is_empty(),
         _ => false,
     });
     assert!(!reported, "no lease was extended or ended");

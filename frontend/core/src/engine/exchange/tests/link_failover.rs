@@ -11,8 +11,8 @@ use crate::engine::exchange::config::buckets::BucketKey;
 use crate::engine::exchange::responder::attempt::Attempt;
 use crate::engine::exchange::responder::selection::{Decision, OfferedBy, Selection, decide};
 use crate::engine::leases::ServiceStatus;
+use leasehold_model::session::{InterfaceHealth, LinkReport, StoreEvent, ToStore};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{InterfaceHealth, LinkReport, StoreEvent, ToStore};
 use leasehold_proto::types::LinkId;
 use std::time::Duration;
 

@@ -65,7 +65,7 @@ fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     );
     fx.drain();
     let reported = fx.to_store.iter().any(|message| {
-        matches!(message, leasehold_proto::session::ToStore::Batch(batch) if !batch.updates.is_empty())
+        matches!(message, leasehold_model::session::ToStore::Batch(batch) if !batch.updates.is_empty())
     });
     assert!(!reported, "nothing has changed");
 }

@@ -3,8 +3,8 @@
 use super::fixture::{ADDRESSES, LAN, network, prefix};
 use super::message::DUID;
 use super::{Fixture, Msg};
+use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::types::{Duid, IaKind, LogIndex};
 use std::sync::Arc;
 

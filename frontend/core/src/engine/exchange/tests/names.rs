@@ -5,7 +5,7 @@ use super::fixture::network;
 use super::fixture::prefix;
 use super::message::{DUID, relayed};
 use super::{Fixture, Msg};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
 use leasehold_proto::v1::{self, NameUpdates, Names};
 
 /// The FQDN returned to a client that requests 2001:db8:1::1001 with the name `sent`.

@@ -5,8 +5,8 @@ use super::fixture::{network, pool, prefix, validated};
 use super::message::DUID;
 use super::{Fixture, Msg};
 use crate::codec::wire::status;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
 

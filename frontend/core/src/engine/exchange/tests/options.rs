@@ -4,7 +4,7 @@ use super::fixture::{ADDRESSES, ip, network, options, validated};
 use super::message::{DUID, Response};
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt, status};
-use leasehold_proto::session::StoreEvent;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::v1;
 
 fn forced(code: u32, data: &[u8]) -> v1::DhcpOption {
@@ -39,7 +39,7 @@ fn sv_202_unrequested_options_only_where_they_are_forced() {
 
 #[test]
 fn op_05_reservation_before_class_before_pool_before_link_before_global() {
-    let name = |text: &str| leasehold_proto::options::encode_name(text).expect("a name");
+    let name = |text: &str| leasehold_model::options::encode_name(text).expect("a name");
     let scopes =
         ["global.example", "link.example", "pool.example", "class.example", "host.example"].map(name);
     // Each iteration removes the scope with the highest precedence.

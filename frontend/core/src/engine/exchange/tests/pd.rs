@@ -5,8 +5,8 @@ use super::fixture::{PREFIXES, network, pool, prefix};
 use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{msg, opt, status};
+use leasehold_model::session::ToStore;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::ToStore;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
 

@@ -4,8 +4,8 @@ use super::fixture::{network, pool, prefix, validated};
 use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt, status};
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
 

@@ -6,7 +6,7 @@ use super::{Fixture, Msg};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, status};
 use crate::engine::JournalFiles;
-use leasehold_proto::session::{FromStore, HostProof, RangeRecord, StoreEvent, ToStore};
+use leasehold_model::session::{FromStore, HostProof, RangeRecord, StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 
@@ -124,7 +124,7 @@ fn r7_held_renewal_is_retried_after_reconnect() {
     // The query is sent after catching up, which ends when a new batch is acknowledged.
     let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else { panic!("{:?}", fx.to_store) };
     let (sequence, stamp) = (batch.sequence, fx.cluster_now());
-    let outcome = leasehold_proto::session::BatchOutcome {
+    let outcome = leasehold_model::session::BatchOutcome {
         sequence,
         unseen: Default::default(),
         stamp,

@@ -8,12 +8,12 @@ use crate::engine::ReplyTo;
 use crate::engine::exchange::tests::fixture::{ADDRESSES, EPOCH, LAN, ip, prefix};
 use crate::engine::exchange::tests::message::{DUID, OTHER_DUID, Response, SentOptions};
 use hmac::{Hmac, Mac};
+use leasehold_model::network::Network;
+use leasehold_model::session::{FromStore, StoreEvent, ToStore, Welcome};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
-use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::{
     ReconfigureCommand, ReconfigureMessage, ReconfigureScope, ReconfigureSecret, replay_for_command,
 };
-use leasehold_proto::session::{FromStore, StoreEvent, ToStore, Welcome};
 use leasehold_proto::types::{ClusterId, Duid, Epoch, IaKind, LogIndex, PoolId, UpdateSeq};
 use leasehold_proto::v1;
 use md5::Md5;

@@ -5,8 +5,8 @@ use super::message::DUID;
 use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::engine::{IgnoreReason, Interface, RelayRefusal};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{SERVER_PORT, msg, opt};
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 
 #[test]
 fn sv_171_sv_172_sv_173_trap_6_each_level_is_mirrored_with_its_own_options() {
@@ -130,9 +130,9 @@ fn sv_109_sv_176_first_relay_supplied_singleton_wins() {
 fn sv_176_sv_203_relays_cannot_supply_unrequestable_options() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![14, opt::DNS_SERVERS.into()];
-    leasehold_proto::network::fill_defaults(&mut wire);
+    leasehold_model::network::fill_defaults(&mut wire);
     let errors =
-        leasehold_proto::network::Network::from_wire(&wire).expect_err("Rapid Commit is the server's");
+        leasehold_model::network::Network::from_wire(&wire).expect_err("Rapid Commit is the server's");
     assert!(errors.iter().any(|error| error.field == "relay_supplied"), "{errors:?}");
 }
 

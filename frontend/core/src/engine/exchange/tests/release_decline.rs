@@ -4,8 +4,8 @@ use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg};
 use crate::codec::IaKind;
 use crate::codec::wire::{msg, status};
+use leasehold_model::session::ToStore;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::ToStore;
 
 fn release() -> Msg {
     Msg::to_server(msg::RELEASE)

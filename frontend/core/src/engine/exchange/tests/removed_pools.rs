@@ -3,8 +3,8 @@
 use super::fixture::{ADDRESSES, PREFIXES, ip, network, pool, prefix, validated};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
 

@@ -5,8 +5,8 @@ use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, status};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::{Epoch, IaKind, LogIndex, PoolId};
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use super::message::DUID;
 use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{CLIENT_PORT, opt, status};
 use crate::codec::{Discard, IaKind};
-use leasehold_proto::session::ToStore;
+use leasehold_model::session::ToStore;
 
 #[test]
 fn sv_102_link_scoped_multicast_is_answered_on_receiving_interface() {
@@ -78,7 +78,7 @@ fn sv_113_search_list_is_dropped_first_from_oversized_answer() {
     let mut wire = network();
     let names: Vec<u8> = (0..35)
         .flat_map(|n| {
-            leasehold_proto::options::encode_name(&format!("a-rather-long-name-{n}.example.com")).unwrap()
+            leasehold_model::options::encode_name(&format!("a-rather-long-name-{n}.example.com")).unwrap()
         })
         .collect();
     assert!(names.len() > 1200);

@@ -5,8 +5,8 @@ use super::message::OTHER_DUID;
 use super::{Fixture, Msg};
 use crate::codec::reply::ServerMessageKind;
 use crate::codec::wire::{msg, status};
+use leasehold_model::session::ToStore;
 use leasehold_proto::lease::UpdateKind;
-use leasehold_proto::session::ToStore;
 
 #[test]
 fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
@@ -108,7 +108,7 @@ fn sv_112_trap_8_retransmission_gets_fresh_answer() {
     let mut wire = network();
     wire.version = 2;
     wire.options = None;
-    fx.event(leasehold_proto::session::StoreEvent::Network(super::fixture::validated(wire)));
+    fx.event(leasehold_model::session::StoreEvent::Network(super::fixture::validated(wire)));
     let again = fx.send(request).expect("a Reply");
     again.na().one();
     assert!(again.option(23).is_none());

@@ -6,8 +6,8 @@ use super::{Fixture, Msg};
 use crate::codec::Discard;
 use crate::codec::wire::opt;
 use crate::engine::Cause;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1;
 
 /// In the partner's range.
@@ -229,7 +229,7 @@ fn fo_206_partly_refused_client_is_not_counted_as_unanswered() {
     fx.to_store.clear();
     fx.wait(200);
     let reports_unanswered = fx.to_store.iter().any(|message| match message {
-        leasehold_proto::session::ToStore::Heartbeat(heartbeat) => {
+        leasehold_model::session::ToStore::Heartbeat(heartbeat) => {
             heartbeat.links.iter().any(|link| link.unanswered > 0)
         }
         _ => false,

@@ -90,7 +90,7 @@ fn sv_305_trap_1_status_inside_the_ia_while_others_carry_leases() {
     wire.pools.remove(1);
     wire.relationships[0].pools.remove(1);
     wire.version = 2;
-    fx.event(leasehold_proto::session::StoreEvent::Network(super::fixture::validated(wire)));
+    fx.event(leasehold_model::session::StoreEvent::Network(super::fixture::validated(wire)));
     let offer = fx.send(Msg::solicit().na(1, &[]).pd(2, &[])).expect("PD-12: IAs are independent");
     offer.na().one();
     assert_eq!(offer.pd().status, Some(status::NO_PREFIX_AVAIL));

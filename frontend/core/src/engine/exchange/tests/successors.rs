@@ -3,8 +3,8 @@
 use super::fixture::{OTHER_SERVER_DUID, SERVER_DUID, network, pool, validated};
 use super::{Fixture, Msg};
 use crate::codec::Discard;
+use leasehold_model::session::{StoreEvent, ToStore};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
-use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::{IaKind, PoolId};
 use leasehold_proto::v1;
 use std::sync::Arc;

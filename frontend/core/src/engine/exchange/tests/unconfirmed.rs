@@ -6,11 +6,11 @@ use super::fixture::{ADDRESSES, PREFIXES, SERVER_DUID, network, prefix};
 use super::message::{DUID, OTHER_DUID};
 use super::{Fixture, Msg, Response};
 use crate::codec::wire::msg;
-use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::Confirmation::{self, Disputed, Outdated, Restored};
 use leasehold_proto::lease::LeaseState::{self, Active, Expired, Released};
 use leasehold_proto::lease::{Lease, UpdateKind};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::LogIndex;
 
 const RESERVED: &str = "2001:db8:1::5";

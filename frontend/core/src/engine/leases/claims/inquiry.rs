@@ -12,7 +12,7 @@
 //! nothing. A denial applies only to the messages waiting for it, because the owner may assign the lease to the
 //! client later. Inquiries share the limits of `adoption`.
 
-use leasehold_proto::session::{Inquiry, ToStore};
+use leasehold_model::session::{Inquiry, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, LinkId, Prefix};
 use std::collections::BTreeMap;

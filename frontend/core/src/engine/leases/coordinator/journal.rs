@@ -2,7 +2,7 @@
 
 use super::Leases;
 use crate::engine::leases::journal::{JournalFiles, JournalWrite, Unreported, WorkingSetWrite};
-use leasehold_proto::session::HostProof;
+use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::PoolId;
 

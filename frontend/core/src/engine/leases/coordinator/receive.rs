@@ -5,12 +5,12 @@ use crate::engine::leases::api::Notification;
 use crate::engine::leases::previous;
 use crate::engine::leases::snapshot::Snapshot;
 use crate::engine::leases::table::Decision;
-use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::network::Network;
-use leasehold_proto::session::{
+use leasehold_model::network::Network;
+use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RefusalReason, Refused, SessionBatch, StoreEvent, StreamEntry,
     UpdateRefusal, Welcome,
 };
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, LogIndex, Prefix, UpdateSeq};
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use super::Leases;
 use crate::engine::leases::ranges::RANGES_PER_BATCH;
 use crate::engine::leases::session::Queued;
+use leasehold_model::session::{Heartbeat, SessionBatch, ToStore};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{Heartbeat, SessionBatch, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{RangeId, UpdateSeq};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::engine::leases::api::{FixedRequest, IaRef, LeaseTerms, NoFixed};
 use crate::engine::leases::records::Records;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
-use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::sabotage::{Mechanism, is_off};

@@ -4,7 +4,7 @@ use super::Fixed;
 use super::unreported::Step;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
-use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{Epoch, LogIndex};

@@ -2,8 +2,8 @@
 //!
 //! A message costs one lookup per key shape in use, regardless of the number of hosts.
 
-use leasehold_proto::host::{Host, HostIndex, HostKey, KeyField, KeyFields};
-use leasehold_proto::lookup::AnswerKeys;
+use leasehold_model::host::{Host, HostIndex, HostKey, KeyField, KeyFields};
+use leasehold_model::lookup::AnswerKeys;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Requests single hosts from the store while a new session is still loading them.
 
-use leasehold_proto::host::HostKey;
-use leasehold_proto::session::{HOST_KEYS_MAX, ToStore};
+use leasehold_model::host::HostKey;
+use leasehold_model::session::{HOST_KEYS_MAX, ToStore};
 use leasehold_proto::v1::QueryTag;
 use std::collections::BTreeSet;
 

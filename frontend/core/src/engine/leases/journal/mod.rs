@@ -15,8 +15,8 @@ pub(super) use working_set::{RangeUse, WorkingRanges};
 
 use super::session::Session;
 use format::Tail;
+use leasehold_model::session::{FileAuthor, HostProof, Predecessor, SessionBatch};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{FileAuthor, HostProof, Predecessor, SessionBatch};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
 use recovered::{Recovered, read_working_set};

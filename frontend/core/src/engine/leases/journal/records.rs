@@ -4,7 +4,7 @@ use super::format::{Tag, push_message, push_record};
 use crate::engine::leases::fixed::Fixed;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
-use leasehold_proto::session::{FileAuthor, JournalSummary};
+use leasehold_model::session::{FileAuthor, JournalSummary};
 use leasehold_proto::types::{Prefix, UpdateSeq};
 use leasehold_proto::v1;
 

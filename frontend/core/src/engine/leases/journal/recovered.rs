@@ -2,9 +2,9 @@
 
 use super::format::{self, File, Tag, Tail};
 use crate::engine::leases::session::IN_FLIGHT_MAX;
+use leasehold_model::session::{JournalSummary, SessionBatch, WorkingSet};
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::registration::RegistrationUpdate;
-use leasehold_proto::session::{JournalSummary, SessionBatch, WorkingSet};
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
 use prost::Message;

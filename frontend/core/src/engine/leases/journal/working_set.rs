@@ -6,9 +6,9 @@
 //! number. A range leaves when it is idle and its new leases are reported.
 
 use super::format::{Tag, Tail, push_message};
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{FileAuthor, WorkingSet};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{FileAuthor, WorkingSet};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{PoolId, RangeId};
 use leasehold_proto::v1;

@@ -9,7 +9,7 @@
 
 use super::hinted::HintedRanges;
 use super::reserve::Reserve;
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
 use std::cell::{Cell, RefCell};

@@ -20,8 +20,8 @@ pub(super) use special_addresses::SpecialAddresses;
 
 use super::api::Owner;
 use demand::Urgency;
-use leasehold_proto::pool::Pool;
-use leasehold_proto::session::{RangeRecord, RangeRequest, SessionBatch};
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{RangeRecord, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId, UpdateSeq};
 use owned::OwnedRange;

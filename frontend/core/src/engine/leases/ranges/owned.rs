@@ -8,7 +8,7 @@
 use super::demand::OFFER_GRACE;
 use super::free::{FreeMap, KeptSlots};
 use super::special_addresses::SpecialAddresses;
-use leasehold_proto::pool::Geometry;
+use leasehold_model::pool::Geometry;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
 use std::cell::Cell;

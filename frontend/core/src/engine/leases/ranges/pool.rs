@@ -8,7 +8,7 @@ use super::demand::{Demand, Stock};
 use super::free::RangesWithRoom;
 use super::owned::{DENSE_BITS_MAX, OwnedRange, SlotCheck, SlotKind, Vacancy};
 use super::special_addresses::SpecialAddresses;
-use leasehold_proto::pool::{Geometry, Pool};
+use leasehold_model::pool::{Geometry, Pool};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@
 
 use super::demand::Urgency;
 use super::{RANGES_PER_BATCH, Ranges};
-use leasehold_proto::session::RangeRequest;
+use leasehold_model::session::RangeRequest;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
 

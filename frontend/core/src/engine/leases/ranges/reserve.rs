@@ -4,7 +4,7 @@
 //! many as the store has left, up to the configured share of the pool. The reserve does not grow while more than
 //! an eighth of the pool is closed, so that repeated crashes cannot close the whole pool.
 
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! A /127 or /128 has neither, because it is a link between two routers or a single host. See RFC 4291 §2.6.1, RFC
 //! 5453 §3 and its IANA registry, and RFC 6164 §5.
 
-use leasehold_proto::pool::Pool;
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{IaKind, Prefix};
 
 /// Reserved interface ids: subnet-router anycast; reserved subnet anycast; the block under IANA's Ethernet OUI.

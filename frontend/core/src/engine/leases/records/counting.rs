@@ -4,8 +4,8 @@ use super::Records;
 use super::counts::{Category, LeaseCounts, LinkCounts};
 use super::ports::PortKinds;
 use crate::engine::leases::api::LimitCorrection;
+use leasehold_model::network::Limits;
 use leasehold_proto::lease::{LeaseState, RelayData};
-use leasehold_proto::network::Limits;
 use leasehold_proto::types::LinkId;
 
 impl Records {

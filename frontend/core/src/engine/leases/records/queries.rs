@@ -4,7 +4,7 @@ use super::Records;
 use super::clients::{ClientRef, Subset};
 use super::record::Record;
 use crate::engine::leases::api::{IaRef, KnownLease};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
 use leasehold_proto::lease::{Confirmation, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, Duid, LinkId, LogIndex, Prefix};

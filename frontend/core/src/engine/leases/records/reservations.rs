@@ -1,7 +1,7 @@
 //! The reservations that this frontend knows (R10). No pool leases an address or prefix that overlaps with one.
 
 use super::slab::Slab;
-use leasehold_proto::host::{PrefixLengths, Reservation};
+use leasehold_model::host::{PrefixLengths, Reservation};
 use leasehold_proto::sorted_table::{Keyed, SortedTable};
 use leasehold_proto::types::Prefix;
 use std::ops::Bound;

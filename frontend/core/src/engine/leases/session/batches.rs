@@ -3,7 +3,7 @@
 //! A batch is immutable. It is kept until its response arrives, and resent with the same number after a reconnect
 //! (FO-909).
 
-use leasehold_proto::session::SessionBatch;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 //! A connection starts with Hello, and nothing else is sent before Welcome. Its state is independent of the session,
 //! which may be replaced in the meantime.
 
-use leasehold_proto::session::InterfaceHealth;
+use leasehold_model::session::InterfaceHealth;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 

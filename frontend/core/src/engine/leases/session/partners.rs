@@ -5,7 +5,7 @@
 //! that it is serving.
 
 use crate::engine::leases::api::Notification;
-use leasehold_proto::session::Liveness;
+use leasehold_model::session::Liveness;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId};
 use std::collections::BTreeMap;

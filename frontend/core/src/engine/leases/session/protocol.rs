@@ -6,13 +6,13 @@ use crate::engine::leases::api::Notification;
 use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::ranges::Ranges;
 use crate::engine::settings::Limits;
-use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::network::Network;
-use leasehold_proto::pool::Pool;
-use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{
+use leasehold_model::network::Network;
+use leasehold_model::pool::Pool;
+use leasehold_model::session::{
     BatchOutcome, Heartbeat, Hello, InterfaceHealth, Liveness, SessionBatch, ToStore, Welcome,
 };
+use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
 use std::sync::Arc;

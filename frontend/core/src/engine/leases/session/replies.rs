@@ -3,8 +3,8 @@
 use super::Session;
 use crate::engine::leases::effects::{CommitWait, ReplyEffects};
 use crate::engine::leases::own_network::OwnNetwork;
+use leasehold_model::pool::Pool;
 use leasehold_proto::lifetimes::{DesiredLifetimes, LifetimeHint, Promise, promise};
-use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{Epoch, PoolId};
 

@@ -9,8 +9,8 @@
 //!   until `acked_until`, without MCLT.
 
 use crate::engine::leases::effects::ReplyEffects;
+use leasehold_model::pool::Pool;
 use leasehold_proto::lifetimes::Timing;
-use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use std::time::Duration;

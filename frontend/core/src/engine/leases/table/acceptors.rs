@@ -3,7 +3,7 @@
 use super::LeaseTable;
 use crate::engine::leases::api::Acceptor;
 use crate::engine::leases::records::Record;
-use leasehold_proto::host::Reservation;
+use leasehold_model::host::Reservation;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::Prefix;
 

@@ -8,7 +8,7 @@ use super::LeaseTable;
 use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::records::Record;
 use crate::engine::leases::session::Session;
-use leasehold_proto::network::Network;
+use leasehold_model::network::Network;
 use leasehold_proto::types::{PoolId, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;

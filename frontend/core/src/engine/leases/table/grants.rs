@@ -3,7 +3,7 @@
 use super::LeaseTable;
 use crate::engine::leases::api::Notification;
 use crate::engine::leases::session::Session;
-use leasehold_proto::session::RangeRecord;
+use leasehold_model::session::RangeRecord;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{PoolId, Prefix, RangeId};
 use std::collections::BTreeSet;

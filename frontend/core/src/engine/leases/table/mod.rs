@@ -23,7 +23,7 @@ use super::own_network::OwnNetwork;
 use super::ranges::{Ranges, Vacancy};
 use super::records::{HashKey, Record, Records, Reservations};
 use super::session::Session;
-use leasehold_proto::session::UpdateRefusal;
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::types::{LogIndex, Prefix};
 use smallvec::SmallVec;
 use std::collections::BTreeMap;

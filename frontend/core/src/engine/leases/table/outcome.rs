@@ -5,8 +5,8 @@
 
 use super::{Decision, LeaseTable};
 use crate::engine::leases::session::Session;
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::LogIndex;
 
 impl LeaseTable {

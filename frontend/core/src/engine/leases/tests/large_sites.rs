@@ -3,7 +3,7 @@
 use super::{Fixture, ME, binding, bits, network_with};
 use crate::engine::leases::ranges::RANGES_PER_BATCH;
 use crate::engine::leases::{IaRef, LeaseRequest, ReplyEffects};
-use leasehold_proto::session::SessionBatch;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::types::{IaKind, PoolId};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;

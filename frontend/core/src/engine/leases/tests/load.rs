@@ -1,7 +1,7 @@
 //! Loading, resuming, ended sessions and lookups.
 
 use super::*;
-use leasehold_proto::session::{RefusalReason, Refused};
+use leasehold_model::session::{RefusalReason, Refused};
 
 fn refuse(fx: &mut Fixture, reason: RefusalReason) {
     fx.apply(FromStore::Refused(Refused { reason, detail: String::new(), leader_address: None }));

@@ -21,13 +21,13 @@ mod superseded;
 
 use super::{IaRef, LeaseRequest, LeaseTerms, Leases, NoLease, Notification, ReplyEffects};
 use crate::engine::settings::Limits;
-use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::lifetimes::LifetimeHint;
-use leasehold_proto::network::{Network, fill_defaults};
-use leasehold_proto::session::{
+use leasehold_model::network::{Network, fill_defaults};
+use leasehold_model::session::{
     BatchOutcome, FromStore, Hello, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,
     UpdateOutcome, UpdateRefusal, Welcome,
 };
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,

@@ -1,7 +1,7 @@
 //! R2 and R6: which leases a superseded session may still extend. The store frees the others without waiting for it.
 
 use super::*;
-use leasehold_proto::session::{RefusalReason, Refused};
+use leasehold_model::session::{RefusalReason, Refused};
 
 /// Streams a lease that the partner has just committed.
 fn partner_lease(fx: &mut Fixture, n: u128, client: u8) -> Prefix {

@@ -1,7 +1,7 @@
 //! R10: when fixed leases have run out, whether or not they were reported.
 
 use crate::machine::tables::{Cluster, ReservationTable, Session};
-use leasehold_proto::host::FixedBounds;
+use leasehold_model::host::FixedBounds;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::{expires_at, full_expiry};
 use leasehold_proto::time::ClusterTime;

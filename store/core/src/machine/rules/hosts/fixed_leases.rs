@@ -11,7 +11,7 @@ use crate::machine::rules::changes::{record_lease_change, record_replacement};
 use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expiry_from_now};
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
-use leasehold_proto::host::{Access, Reservation};
+use leasehold_model::host::{Access, Reservation};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::ClusterTime;

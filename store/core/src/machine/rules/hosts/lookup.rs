@@ -4,8 +4,8 @@
 
 use crate::machine::outcome::NetworkRefusal;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
-use leasehold_proto::host::{Host, HostKey, HostName};
-use leasehold_proto::network::Network;
+use leasehold_model::host::{Host, HostKey, HostName};
+use leasehold_model::network::Network;
 use leasehold_proto::types::Prefix;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use crate::machine::tables::{
     ANY_LINK, Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord,
     ReservationTable, SessionTable,
 };
-use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};

@@ -16,9 +16,9 @@ use crate::machine::format::FORMAT_LINES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable};
+use leasehold_model::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::types::{Epoch, LogIndex};
 
 /// Maximum records scanned to check whether another pool holds the address.

@@ -7,9 +7,9 @@ use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
 use crate::machine::rules::membership::left_at;
 use crate::machine::tables::{Cluster, PoolState, PoolTable};
+use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
 
 /// A lease's current pool, which differs from the update's if the session has not seen a configuration change yet.

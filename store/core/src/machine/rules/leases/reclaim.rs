@@ -15,9 +15,9 @@ use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
     Timer, Timers,
 };
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, IaKind, PoolId, Prefix, RelationshipId};
 use std::sync::Arc;

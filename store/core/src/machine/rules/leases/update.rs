@@ -12,9 +12,9 @@ use crate::machine::rules::deadlines::leases::{could_have_extended, is_released_
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::membership::{is_extendable, may_report};
 use crate::machine::tables::{Cluster, PoolState};
+use leasehold_model::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::sync::Arc;

@@ -9,8 +9,8 @@ use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
     Timer, Timers,
 };
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LinkId, PoolId, Prefix};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::versions::clear_ids;
 use crate::machine::outcome::{NetworkRefusal, invalid};
-use leasehold_proto::network::{Network, check_complete};
+use leasehold_model::network::{Network, check_complete};
 use leasehold_proto::v1;
 
 /// Checks that a configuration has its defaults filled in and passes [`Network::accept`]. This is stricter than

@@ -7,9 +7,9 @@
 
 use super::rebalance::expand_valid;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
-use leasehold_proto::host::Host;
+use leasehold_model::host::Host;
+use leasehold_model::network::resolved_hosts;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::network::resolved_hosts;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::{convert, v1};
 use std::collections::{BTreeMap, BTreeSet};

@@ -14,8 +14,8 @@ use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SHORT_DUIDS, FORMAT_ST
 use crate::machine::outcome::{Applied, NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
-use leasehold_proto::network::Network;
-use leasehold_proto::pool::Pool;
+use leasehold_model::network::Network;
+use leasehold_model::pool::Pool;
 use leasehold_proto::types::{Duid, FrontendId, PoolId, RelationshipId};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};

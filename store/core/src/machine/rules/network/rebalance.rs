@@ -1,5 +1,5 @@
 //! Expands `[auto]` into concrete relationships and rebalances them one step at a time.
-//! `leasehold_proto::network::auto` chooses the partners.
+//! `leasehold_model::network::auto` chooses the partners.
 //!
 //! A partner is added or removed only while another one stays that is up and has all the relationship's leases, so no
 //! renewal is lost. A step runs when a configuration is applied, when draining starts or stops, and when the leader
@@ -10,7 +10,7 @@ use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::outcome::{NetworkRefusal, invalid};
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{Cluster, PoolTable, SessionTable};
-use leasehold_proto::network::{Network, auto, check_complete};
+use leasehold_model::network::{Network, auto, check_complete};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;

@@ -20,7 +20,7 @@ use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, SessionTable, max_lifetime,
 };
-use leasehold_proto::pool::{Geometry, Pool};
+use leasehold_model::pool::{Geometry, Pool};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::{PoolId, RangeId};
 use leasehold_proto::v1;

@@ -6,7 +6,7 @@
 use crate::machine::format::FORMAT_VERSIONS_KEPT;
 use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
-use leasehold_proto::network::fill_implicit_defaults;
+use leasehold_model::network::fill_implicit_defaults;
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;

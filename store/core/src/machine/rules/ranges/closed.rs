@@ -6,7 +6,7 @@
 use super::selection::slots_between;
 use crate::machine::format::FORMAT_LEASES_FOLLOW;
 use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeTable, RangeUse, SessionTable};
-use leasehold_proto::pool::Geometry;
+use leasehold_model::pool::Geometry;
 use leasehold_proto::types::{Epoch, FrontendId, RangeId};
 
 /// How many ranges of a frontend are closed: the total, and the largest number of any one session.

@@ -16,7 +16,7 @@ use crate::machine::format::{FORMAT_JOURNAL, FORMAT_RANGES_CHOSEN, FORMAT_RECOVE
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable};
-use leasehold_proto::session::{RangeRecord, RangeRequest, StoreEvent};
+use leasehold_model::session::{RangeRecord, RangeRequest, StoreEvent};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
 use std::time::Duration;

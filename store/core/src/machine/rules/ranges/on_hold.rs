@@ -9,8 +9,8 @@ use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, held_by_others};
 use crate::machine::format::FORMAT_RECOVERY;
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Hold, PoolState, RangeState, RangeTable, RangeUse};
+use leasehold_model::session::{RangeRequest, Span};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{RangeRequest, Span};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId};
 

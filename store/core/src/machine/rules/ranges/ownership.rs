@@ -3,8 +3,8 @@
 use super::granted_before::was_granted_before;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, RangeUse, Session};
+use leasehold_model::session::{RangeRecord, StoreEvent};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{RangeRecord, StoreEvent};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
 
 pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Applied) {

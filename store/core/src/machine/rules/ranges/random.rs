@@ -6,7 +6,7 @@
 use super::selection::{RangeAllocator, RangeSearch, held_by_others};
 use crate::machine::format::FORMAT_RANDOM_RANGES;
 use crate::machine::tables::{Cluster, PoolState};
-use leasehold_proto::network::auto::configured_name;
+use leasehold_model::network::auto::configured_name;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{IaKind, RangeId};
 use siphasher::sip::SipHasher24;

@@ -12,7 +12,7 @@ use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, ReservationTable, Session, SessionTable, Timer,
     Timers,
 };
-use leasehold_proto::session::SessionBatch;
+use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, RelationshipId};
 

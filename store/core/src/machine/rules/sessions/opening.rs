@@ -6,7 +6,7 @@ use super::predecessor::apply_working_set;
 use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL};
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use crate::machine::tables::Session;
-use leasehold_proto::session::{HostProof, StoreEvent, WorkingSet};
+use leasehold_model::session::{HostProof, StoreEvent, WorkingSet};
 use leasehold_proto::types::{Epoch, FrontendId};
 
 /// R6: opens a session, superseding the frontend's previous one. That one gets no further grants or extensions,

@@ -5,8 +5,8 @@ use crate::machine::command::JournalOffer;
 use crate::machine::format::FORMAT_JOURNAL;
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Session, SessionTable};
+use leasehold_model::session::{FileAuthor, HostProof, WorkingSet};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::{FileAuthor, HostProof, WorkingSet};
 use leasehold_proto::types::{FrontendId, UpdateSeq};
 
 /// The session that wrote a file, unless it belongs to another frontend or is closed. The host is compared because a

@@ -3,9 +3,9 @@
 use super::{INSIDE, OUTSIDE, duid, host, serving};
 use crate::machine::tests::fixture::network;
 use crate::machine::{Command, NetworkRefusal, Outcome};
-use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_model::host::Access::{Nobody, Only, Open};
+use leasehold_model::network::fill_defaults;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
-use leasehold_proto::network::fill_defaults;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, HostChange};
 

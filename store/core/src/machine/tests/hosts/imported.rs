@@ -4,7 +4,7 @@ use super::ports::claimed_by_another;
 use super::{INSIDE, OUTSIDE, duid, host, port, serving};
 use crate::machine::tests::fixture::{Fixture, address};
 use crate::machine::tests::imported::{import, lease};
-use leasehold_proto::host::Access::Only;
+use leasehold_model::host::Access::Only;
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise};
 use leasehold_proto::v1::ImportChange::{Fixed, PerhapsFixed, Refused, Taken};
 

@@ -3,10 +3,10 @@
 use super::{INSIDE, OUTSIDE, duid, host, serving};
 use crate::machine::Command;
 use crate::machine::tests::fixture::{Fixture, address, ending_at};
-use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_model::host::Access::{Nobody, Only, Open};
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::lease::UpdateKind::{Adopt, Decline, Promise, Release};
-use leasehold_proto::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{Epoch, Prefix};
 use leasehold_proto::v1;
 

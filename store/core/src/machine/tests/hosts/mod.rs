@@ -12,7 +12,7 @@ mod unconfirmed;
 
 use super::fixture::{Fixture, VALID_SECS, address};
 use crate::machine::{Applied, Command, Obstacle, Outcome};
-use leasehold_proto::host::{Access, Reservation};
+use leasehold_model::host::{Access, Reservation};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{Duid, Epoch, PoolId, Prefix};

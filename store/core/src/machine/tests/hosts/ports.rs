@@ -3,7 +3,7 @@
 use super::{OUTSIDE, duid, host, port, serving};
 use crate::machine::Command;
 use crate::machine::tests::fixture::{Fixture, address};
-use leasehold_proto::host::Access::{Only, Paused};
+use leasehold_model::host::Access::{Only, Paused};
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise, Release};
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate};
 use leasehold_proto::types::Epoch;

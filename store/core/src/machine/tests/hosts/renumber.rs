@@ -3,9 +3,9 @@
 use super::{OUTSIDE, host, serving};
 use crate::machine::Outcome;
 use crate::machine::tests::fixture::{Fixture, address, network};
-use leasehold_proto::host::Access::{Nobody, Open};
+use leasehold_model::host::Access::{Nobody, Open};
+use leasehold_model::network::fill_defaults;
 use leasehold_proto::lease::UpdateKind::Promise;
-use leasehold_proto::network::fill_defaults;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, HostChange};
 

@@ -4,7 +4,7 @@ use super::ports::claimed_by_another;
 use super::{OUTSIDE, duid, host, port, serving};
 use crate::machine::tests::fixture::{Fixture, address};
 use crate::machine::{Bootstrap, Command, HOSTS_PER_COMMAND, OldRows, RestoreOptions, STEP_MAX};
-use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_model::host::Access::{Nobody, Only, Open};
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 

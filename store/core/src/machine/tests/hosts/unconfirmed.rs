@@ -5,10 +5,10 @@ use crate::machine::tests::fixture::{Fixture, address};
 use crate::machine::tests::restore::{restore_with, wait_secs};
 use crate::machine::tests::unconfirmed::aged;
 use crate::machine::{Command, Outcome, OverrideRefusal, RestoreOptions, Vouch};
-use leasehold_proto::host::Access;
+use leasehold_model::host::Access;
+use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::Confirmation::{Confirmed, Disputed, Outdated, Restored};
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise};
-use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1;
 
 fn leased(host: v1::Host) -> Fixture {

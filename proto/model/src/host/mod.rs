@@ -1,0 +1,15 @@
+//! Host reservations: individually configured clients and their reserved addresses and prefixes
+//! (docs/design/safety.md).
+
+mod direct;
+mod index;
+mod key;
+mod overlap;
+mod record;
+mod reservation;
+
+pub use index::HostIndex;
+pub use key::{HostKey, KeyField, KeyFields};
+pub use overlap::PrefixLengths;
+pub use record::{Host, HostName, HostSettings};
+pub use reservation::{Access, FixedBounds, HostEvent, Reservation};

@@ -1,0 +1,113 @@
+//! What frontends and the store must agree on about lookups (docs/guides/lookups.md): the key under which an answer
+//! is stored, and what a query says about its client.
+
+use prost::Message;
+use siphasher::sip128::SipHasher13;
+
+use crate::expression::{Evaluator, Facts, ValueExpression};
+use crate::host::{HostKey, KeyField, KeyFields};
+use crate::line::{Line, PSEUDO_DUID_TYPE, levels_of};
+use crate::network::Link;
+use leasehold_proto::lease::RelayData;
+use leasehold_proto::types::Duid;
+use leasehold_proto::v1;
+
+/// A longer line value would not fit in a DUID, together with a hash.
+const VALUE_LEN_MAX: usize = 96;
+const CLIENT_ID: u16 = 1;
+/// Interface-Id, Remote-Id and Subscriber-Id.
+const PORT_OPTIONS: [u16; 3] = [18, 37, 38];
+
+/// A link's lookup settings. Each list has at most one class, and is empty if those clients are not served.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LinkLookup {
+    pub name: String,
+    /// For clients that the outside system does not know.
+    pub unknown: Vec<String>,
+    /// For new clients while lookups fail.
+    pub fallback: Vec<String>,
+}
+
+/// The keys of a client's answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AnswerKeys {
+    /// The link with the client's DUID, or with a pseudo-DUID for its line.
+    pub key: HostKey,
+    /// For a line whose identifier is unique only behind one relay: a key that is the same behind all of them.
+    pub alias: Option<HostKey>,
+}
+
+impl AnswerKeys {
+    /// `None` for a client that could claim another's line with its DUID.
+    #[must_use]
+    pub fn new(link: &Link, duid: &[u8], line: Option<&Line>) -> Option<Self> {
+        let key_of = |duid: &[u8], value: &[u8]| {
+            let mut fields: KeyFields<'_> = Default::default();
+            fields[KeyField::Link as usize] = link.name.as_bytes();
+            fields[KeyField::InterfaceId as usize] = value;
+            fields[KeyField::Duid as usize] = duid;
+            HostKey::new(&fields)
+        };
+        let Some(Line { value, scope }) = line else {
+            let is_forged = link.identify_by.is_some() && duid.starts_with(&PSEUDO_DUID_TYPE);
+            return (!is_forged).then(|| Self { key: key_of(duid, &[]), alias: None });
+        };
+        let mut pseudo_duid = [&PSEUDO_DUID_TYPE, &value[..value.len().min(VALUE_LEN_MAX)]].concat();
+        if !scope.is_empty() || value.len() > VALUE_LEN_MAX {
+            pseudo_duid.extend(SipHasher13::new().hash(&[&scope[..], value].concat()).as_bytes());
+        }
+        let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
+        Some(Self { key: key_of(&pseudo_duid, &[]), alias: has_alias.then(|| key_of(duid, value)) })
+    }
+
+    /// The keys of the client with this relay data, which is that of a lease or a query.
+    #[must_use]
+    pub fn of_client(link: &Link, duid: &[u8], relay: Option<RelayData<'_>>) -> Option<Self> {
+        Duid::new(duid).ok()?;
+        let line = link
+            .identify_by
+            .as_ref()
+            .and_then(|setting| setting.line(relay.unwrap_or(RelayData::NONE), duid));
+        Self::new(link, duid, line.as_ref())
+    }
+}
+
+/// The identifiers with which the relays of a chain name the client's port.
+#[must_use]
+pub fn port_of(relay_chain: &[u8]) -> Vec<u8> {
+    let mut port = Vec::new();
+    for level in levels_of(relay_chain) {
+        for value in PORT_OPTIONS.iter().filter_map(|code| level.option(*code)) {
+            port.extend(value);
+            port.push(0);
+        }
+    }
+    port
+}
+
+/// Whether the client was on this [port](port_of) when the system was asked.
+#[must_use]
+pub fn is_for_port(answer: &v1::HostAnswer, port: &[u8]) -> bool {
+    v1::HostQuery::decode(&answer.query[..]).is_ok_and(|query| port_of_query(&query) == port)
+}
+
+#[must_use]
+pub fn port_of_query(query: &v1::HostQuery) -> Vec<u8> {
+    port_of(query.relay.as_ref().map_or(&[], |relay| &relay.relay_chain))
+}
+
+/// Evaluates an expression for the client. The result is empty if the client lacks a part of it, because the rest
+/// might name another client.
+#[must_use]
+pub fn evaluate(query: &v1::HostQuery, expression: &ValueExpression) -> Vec<u8> {
+    let relays = levels_of(query.relay.as_ref().map_or(&[], |relay| &relay.relay_chain));
+    let duid_len = u16::try_from(query.duid.len()).unwrap_or(0).to_be_bytes();
+    let options = [&CLIENT_ID.to_be_bytes(), &duid_len, &query.duid[..], &query.options].concat();
+    let mac = query.mac.as_slice().try_into().ok();
+    let facts = Facts { options: &options, relays: &relays, link: &query.link, mac, ..Facts::default() };
+    let mut evaluator = Evaluator::new(&facts);
+    if !evaluator.has_all_parts(expression) {
+        return Vec::new();
+    }
+    evaluator.value_of(expression).unwrap_or_default()
+}

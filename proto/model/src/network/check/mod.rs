@@ -1,0 +1,232 @@
+//! Network configuration validation. Each error identifies an item and a field.
+
+mod acceptance;
+mod auto;
+mod checker;
+mod clients;
+mod expressions;
+mod hosts;
+mod lifetimes;
+mod links;
+mod names;
+mod options;
+mod overlaps;
+mod pools;
+mod relationships;
+mod strict_options;
+mod unusable;
+mod vendor_merge;
+
+#[cfg(test)]
+mod tests;
+
+pub use pools::stored_pool;
+
+use super::error::{Item, NetworkError};
+use super::model::{Indexes, Network};
+use crate::options::{DefinitionError, Dictionary};
+use checker::Checker;
+use leasehold_proto::convert;
+use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::types::PoolId;
+use leasehold_proto::v1;
+use prost::Message;
+
+/// Maximum encoded size of the expanded configuration, which every node stores and every session receives. One eighth
+/// of the largest message that frontends accept.
+const BYTES_MAX: usize = 8 << 20;
+/// Limited because relay data may be compared with every link's selectors.
+const LINKS_MAX: usize = 8192;
+/// Each shard counts as a pool. Limited because every node and frontend tracks ranges per pool.
+const POOLS_MAX: usize = 32_768;
+
+/// Allowed values of the response size limit, measured as an IPv6 packet (SV-113).
+const ANSWER_BYTES: std::ops::RangeInclusive<u16> = 1280..=1500;
+
+impl Network {
+    /// Validates a configuration. Items with id 0 are numbered by position, so a file can be checked before it is
+    /// applied.
+    ///
+    /// # Errors
+    /// Returns every inconsistency, in item order.
+    pub fn from_wire(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
+        let mut c = Checker::new(wire);
+        check_size(&mut c, wire);
+        if !c.errors.is_empty() {
+            return Err(c.errors);
+        }
+        match Dictionary::new(&wire.definitions) {
+            Ok(dictionary) => c.dictionary = dictionary,
+            Err(errors) => {
+                for DefinitionError { index, field, message } in errors {
+                    c.fail(Item::Definition(index), field, message);
+                }
+            }
+        }
+        let classes = clients::check_classes(&mut c, wire);
+        let links = links::check_links(&mut c, wire);
+        names::check_zones(&mut c, &wire.zones);
+        let (relationships, owner) = relationships::check_relationships(&mut c, wire);
+        let auto = auto::check_auto(&mut c, wire);
+        let pools = pools::check_pools(&mut c, wire, &links, &owner);
+        overlaps::check_overlaps(&mut c, &links, &pools);
+        let options = options::options(&mut c, Item::Global, wire.options.as_ref());
+        let relays = relays(&mut c, wire);
+        let relay_supplied = relay_supplied(&mut c, wire);
+        let answer_bytes = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
+        if !ANSWER_BYTES.contains(&answer_bytes) {
+            let message = "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
+            c.fail(Item::Global, "answer_octets", message);
+        }
+        let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
+            drift_ppm: t.rho_ppm,
+            packet_delay_ms: t.flight_ms,
+            send_ms: t.send_ms,
+        });
+        for (i, pool) in pools.iter().filter(|(_, pool)| pool.commit_wait_ms > 0) {
+            if pool.commit_wait_ms >= timing.send_ms {
+                let message = format!(
+                    "must be less than `send` ({} ms), because a Reply held for longer is dropped",
+                    timing.send_ms
+                );
+                c.fail(Item::Pool(*i), "commit_wait", message);
+            }
+        }
+        if timing.drift_ppm > 100_000 {
+            c.fail(Item::Global, "rho_ppm", "clock drift above 10% is not supported");
+        }
+        let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
+        let mut indexes = Indexes::new(&links, &pools, &relationships);
+        indexes.zone_names = wire.zones.iter().map(|zone| zone.name.clone()).zip(0..).collect();
+        let mut network = Network {
+            indexes,
+            version: wire.version,
+            links,
+            pools,
+            relationships,
+            options,
+            classes,
+            hosts: Vec::new(),
+            relays,
+            relay_supplied,
+            legacy: wire.legacy,
+            answer_bytes,
+            timing,
+            auto,
+            unexpanded: None,
+            wire: wire.clone(),
+        };
+        network.hosts = hosts::check_all(&mut c, &network);
+        network.indexes.add_hosts(&network.hosts);
+        if c.errors.is_empty() { Ok(network) } else { Err(c.errors) }
+    }
+
+    /// Validates a proposed configuration and returns every error.
+    ///
+    /// This is stricter than [`Self::from_wire`]: a release may reject new input that earlier releases accepted, but
+    /// must keep running a configuration that is already active.
+    pub fn accept(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
+        let mut c = Checker::new(wire);
+        check_size(&mut c, wire);
+        if !c.errors.is_empty() {
+            return Err(c.errors);
+        }
+        acceptance::check(&mut c, wire);
+        let checked = Self::from_wire(wire);
+        if let Ok(network) = &checked {
+            expressions::check_names(&mut c, network);
+        }
+        match checked {
+            Ok(network) if c.errors.is_empty() => Ok(network),
+            checked => {
+                let others =
+                    lifetimes::without_inherited_errors(wire, &c.errors, checked.err().unwrap_or_default());
+                c.errors.extend(others);
+                Err(c.errors)
+            }
+        }
+    }
+
+    /// Gives each pool its id, in file order. The result is that of [`Self::from_wire`] for a file with these ids,
+    /// which takes much longer in a large network.
+    ///
+    /// # Errors
+    /// The ids make the configuration too large.
+    pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
+        for id in self.relationships.iter_mut().flat_map(|relationship| &mut relationship.pools) {
+            *id = ids[self.indexes.pools[id]];
+        }
+        for ((pool, wire), id) in self.pools.iter_mut().zip(&mut self.wire.pools).zip(ids) {
+            (pool.id, wire.id) = (*id, id.0);
+        }
+        self.indexes.pools = ids.iter().copied().zip(0..).collect();
+        let mut c = Checker::new(&self.wire);
+        check_size(&mut c, &self.wire);
+        if c.errors.is_empty() { Ok(self) } else { Err(c.errors) }
+    }
+
+    /// Warns about valid settings that probably do not have the intended effect.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<NetworkError> {
+        [
+            strict_options::warnings(&self.wire),
+            self.merge_warnings(),
+            expressions::warnings(self),
+            unusable::warnings(self),
+            names::warnings(self),
+        ]
+        .concat()
+    }
+}
+
+/// Checks the size of a configuration. If it is too large, nothing else is checked.
+fn check_size(c: &mut Checker, wire: &v1::Network) {
+    let bytes = wire.encoded_len();
+    if bytes > BYTES_MAX {
+        let message =
+            format!("is {bytes} bytes after automatic settings are expanded; the limit is {BYTES_MAX}");
+        c.fail(Item::Global, "network", message);
+    }
+    if wire.links.len() > LINKS_MAX {
+        c.fail(Item::Link(LINKS_MAX), "name", format!("too many links (the limit is {LINKS_MAX})"));
+    }
+    if wire.pools.len() > POOLS_MAX {
+        let message = format!("too many pools and pool shards (the limit is {POOLS_MAX})");
+        c.fail(Item::Pool(POOLS_MAX), "name", message);
+    }
+}
+
+/// SV-176: codes of the options that relays may supply, sorted.
+fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
+    let mut codes = Vec::new();
+    for code in &wire.relay_supplied {
+        match u16::try_from(*code) {
+            Err(_) => c.fail(Item::Global, "relay_supplied", "option codes must be at most 65535"),
+            Ok(code) => match crate::options::catalogue::reserved(code) {
+                Some(reserved) => {
+                    c.fail(
+                        Item::Global,
+                        "relay_supplied",
+                        format!("option {code} cannot be supplied by a relay: {}", reserved.description),
+                    );
+                }
+                None => codes.push(code),
+            },
+        }
+    }
+    codes.sort_unstable();
+    codes.dedup();
+    codes
+}
+
+/// SEC-04: the sources from which Relay-forwards are accepted.
+fn relays(c: &mut Checker, wire: &v1::Network) -> Vec<leasehold_proto::types::Prefix> {
+    let mut relays = Vec::new();
+    for raw in &wire.relays {
+        match convert::prefix(raw) {
+            Ok(prefix) => relays.push(prefix),
+            Err(error) => c.fail(Item::Global, "relays", error.to_string()),
+        }
+    }
+    relays
+}

@@ -1,0 +1,91 @@
+//! Validates relationships, their partners and pool membership.
+
+use super::checker::{Checker, check_name, id_or_position};
+use crate::network::error::Item;
+use crate::network::model::Relationship;
+use leasehold_proto::types::{Duid, FrontendId, PoolId, RelationshipId};
+use leasehold_proto::v1::{self, Answering, BucketMode};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maps pool names to relationships.
+pub(super) type PoolOwner = BTreeMap<String, RelationshipId>;
+
+pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<Relationship>, PoolOwner) {
+    let mut names = BTreeSet::new();
+    let mut duids = BTreeSet::new();
+    let mut owner = PoolOwner::new();
+    let ids: BTreeMap<&str, u32> =
+        wire.pools.iter().enumerate().map(|(i, p)| (p.name.as_str(), id_or_position(p.id, i))).collect();
+    let mut out: Vec<Relationship> = Vec::new();
+    for (i, r) in wire.relationships.iter().enumerate() {
+        let item = Item::Relationship(i);
+        check_name(c, item, &r.name, &mut names);
+        let id = RelationshipId(id_or_position(r.id, i));
+        let mut pools = Vec::new();
+        for pool in &r.pools {
+            match ids.get(pool.as_str()) {
+                None => c.unknown(item, "pools", ("pool", pool), ids.keys().copied()),
+                Some(_) if owner.get(pool) == Some(&id) => {
+                    c.fail(item, "pools", format!("pool `{pool}` is listed twice"));
+                }
+                Some(_) if owner.contains_key(pool) => {
+                    c.fail(item, "pools", format!("pool `{pool}` is already in another relationship"));
+                }
+                Some(pool_id) => {
+                    owner.insert(pool.clone(), id);
+                    pools.push(PoolId(*pool_id));
+                }
+            }
+        }
+        let primary = frontend(c, item, "primary", &r.primary);
+        let secondary =
+            if r.secondary.is_empty() { None } else { frontend(c, item, "secondary", &r.secondary) };
+        if secondary.is_some() && primary == secondary {
+            c.fail(
+                item,
+                "secondary",
+                "primary and secondary are the same frontend; omit `secondary` for a standalone frontend",
+            );
+        }
+        if r.buckets() == BucketMode::Unspecified {
+            c.fail(item, "buckets", "must be `hot-standby` or `load-balancing`");
+        }
+        if r.answering() == Answering::Unspecified {
+            c.fail(item, "answering", "must be `buckets` or `any`");
+        }
+        let preference = u8::try_from(r.preference).unwrap_or_else(|_| {
+            c.fail(item, "preference", "must be from 0 to 255");
+            0
+        });
+        if !r.server_duid.is_empty() && !duids.insert(&r.server_duid) {
+            c.fail(
+                item,
+                "server_duid",
+                "already used by another relationship; each needs a unique server DUID",
+            );
+        }
+        // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
+        let duid_bytes: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };
+        match (primary, Duid::new(duid_bytes)) {
+            (Some(primary), Ok(server_duid)) => out.push(Relationship {
+                id,
+                name: r.name.clone(),
+                server_duid,
+                primary,
+                secondary,
+                pools,
+                buckets: r.buckets(),
+                answering: r.answering(),
+                takeover_after_ms: r.takeover_after_ms,
+                preference,
+            }),
+            (_, Err(e)) => c.fail(item, "server_duid", e.to_string()),
+            (None, _) => {}
+        }
+    }
+    (out, owner)
+}
+
+fn frontend(c: &mut Checker, item: Item, field: &'static str, name: &str) -> Option<FrontendId> {
+    FrontendId::new(name).map_err(|e| c.fail(item, field, e.to_string())).ok()
+}

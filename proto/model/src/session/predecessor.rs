@@ -1,0 +1,132 @@
+//! R12: what a frontend process finds of an earlier one on its machine (docs/design/safety.md#r12-the-journal).
+
+use super::HostProof;
+use leasehold_proto::convert::{ConvertError, required};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::types::{ClusterId, Epoch, RangeId, UpdateSeq};
+use leasehold_proto::v1;
+
+/// The files that earlier processes left. The two may come from different sessions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Predecessor {
+    pub journal: Option<Box<JournalSummary>>,
+    pub working_set: Option<Box<WorkingSet>>,
+}
+
+/// The session and process that wrote a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileAuthor {
+    pub cluster: ClusterId,
+    pub epoch: Epoch,
+    pub host: HostProof,
+}
+
+/// Describes a complete journal of a session's unreported updates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JournalSummary {
+    pub author: FileAuthor,
+    /// The last batch that the session built. Its queued updates follow in further batches.
+    pub last_batch: UpdateSeq,
+    /// The nonces of the batches up to `last_batch` that the journal holds.
+    pub nonces: Vec<u64>,
+    /// The journal was synced after the session's last Reply.
+    pub is_sealed: bool,
+}
+
+impl JournalSummary {
+    /// Whether the author can have sent nothing that the journal lacks, as far as the process with `reader` can tell.
+    /// A reboot loses unsynced writes, and a process that is still running keeps writing.
+    #[must_use]
+    pub fn is_final(&self, reader: &HostProof) -> bool {
+        self.is_sealed || reader.proves_termination_of(&self.author.host) || is_off(Mechanism::JournalBoot)
+    }
+
+    /// Whether the journal continues from the store's last applied batch. A `nonce` of 0 is unknown.
+    #[must_use]
+    pub fn continues(&self, applied: UpdateSeq, nonce: u64) -> bool {
+        let Some(unapplied) = self.last_batch.0.checked_sub(applied.0) else { return false };
+        match self.nonces.iter().rev().nth(usize::try_from(unapplied).unwrap_or(usize::MAX)) {
+            Some(own) => nonce == 0 || nonce == *own,
+            None => unapplied == self.nonces.len() as u64,
+        }
+    }
+}
+
+/// The only ranges in which a session may have unreported new leases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WorkingSet {
+    pub author: FileAuthor,
+    pub version: u64,
+    pub ranges: Vec<RangeId>,
+}
+
+impl WorkingSet {
+    /// Maximum number of ranges, so that a set fits in a log entry.
+    pub const RANGES_MAX: usize = 1 << 16;
+}
+
+impl From<&FileAuthor> for v1::FileAuthor {
+    fn from(author: &FileAuthor) -> Self {
+        Self { cluster_id: author.cluster.0, epoch: author.epoch.0, host: Some((&author.host).into()) }
+    }
+}
+
+impl TryFrom<&v1::FileAuthor> for FileAuthor {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::FileAuthor) -> Result<Self, ConvertError> {
+        let host = required(raw.host.as_ref(), "author.host")?.try_into()?;
+        Ok(Self { cluster: ClusterId(raw.cluster_id), epoch: Epoch(raw.epoch), host })
+    }
+}
+
+impl From<&JournalSummary> for v1::JournalSummary {
+    fn from(journal: &JournalSummary) -> Self {
+        Self {
+            author: Some((&journal.author).into()),
+            last_batch: journal.last_batch.0,
+            nonces: journal.nonces.clone(),
+            sealed: journal.is_sealed,
+        }
+    }
+}
+
+impl TryFrom<&v1::JournalSummary> for JournalSummary {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::JournalSummary) -> Result<Self, ConvertError> {
+        /// Far more than a session has batches in flight.
+        const NONCES_MAX: usize = 1024;
+        check_len("number of nonces", raw.nonces.len(), NONCES_MAX)?;
+        Ok(Self {
+            author: required(raw.author.as_ref(), "journal.author")?.try_into()?,
+            last_batch: UpdateSeq(raw.last_batch),
+            nonces: raw.nonces.clone(),
+            is_sealed: raw.sealed,
+        })
+    }
+}
+
+impl From<&WorkingSet> for v1::WorkingSet {
+    fn from(set: &WorkingSet) -> Self {
+        let ranges = set.ranges.iter().map(|range| (*range).into()).collect();
+        Self { author: Some((&set.author).into()), version: set.version, ranges }
+    }
+}
+
+impl TryFrom<&v1::WorkingSet> for WorkingSet {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::WorkingSet) -> Result<Self, ConvertError> {
+        check_len("number of ranges", raw.ranges.len(), Self::RANGES_MAX)?;
+        Ok(Self {
+            author: required(raw.author.as_ref(), "working_set.author")?.try_into()?,
+            version: raw.version,
+            ranges: raw.ranges.iter().map(RangeId::from).collect(),
+        })
+    }
+}
+
+fn check_len(what: &'static str, len: usize, max: usize) -> Result<(), ConvertError> {
+    if len > max { Err(ConvertError::Unknown(what, len.try_into().unwrap_or(i64::MAX))) } else { Ok(()) }
+}

@@ -1,0 +1,70 @@
+//! Small methods of generated messages, which only this crate can define.
+
+use crate::lease::RelayData;
+use crate::v1;
+
+impl v1::ListHostsRequest {
+    /// Whether a host matches `link` and `mac`. Callers check this too, because older stores ignore those filters.
+    #[must_use]
+    pub fn selects(&self, info: &v1::HostInfo) -> bool {
+        let Some(host) = &info.host else { return false };
+        let mut addresses = std::iter::once(&host.link_layer).chain(&host.other_link_layers);
+        // The first two bytes are the hardware type.
+        (self.link.is_empty() || self.link.eq_ignore_ascii_case(&host.link))
+            && (self.mac.is_empty() || addresses.any(|typed| typed.get(2..) == Some(&self.mac)))
+    }
+}
+
+impl v1::HostResult {
+    #[must_use]
+    pub fn refused(cause: v1::HostRefusal, refusal: String) -> Self {
+        Self { change: v1::HostChange::Refused.into(), refusal, cause: cause.into() }
+    }
+}
+
+impl v1::HostQuery {
+    #[must_use]
+    pub fn relay_data(&self) -> Option<RelayData<'_>> {
+        self.relay.as_ref()?.try_into().ok()
+    }
+}
+
+impl v1::NameState {
+    /// The `dns_state` of a name that is not a host's. Unlike a new field, this one is preserved by older releases.
+    pub const FROM_CLIENT: u32 = 1;
+    /// The `dns_state` of a name that is a host's `hostname`.
+    pub const FROM_HOST: u32 = 2;
+
+    #[must_use]
+    pub fn has_flag(&self, flag: u8) -> bool {
+        self.flags & u32::from(flag) != 0
+    }
+
+    /// Whether the client's previous name has been removed.
+    #[must_use]
+    pub fn is_cleared(&self) -> bool {
+        self.fqdn.is_empty()
+    }
+}
+
+impl v1::NameRow {
+    /// The least complete state among the row's updates.
+    #[must_use]
+    pub fn state(&self) -> v1::UpdateState {
+        use v1::UpdateState::{Done, Refused, Taken, Waiting};
+        let has = |state: &v1::UpdateState| {
+            self.forward.iter().chain(&self.reverse).any(|update| update.state() == *state)
+        };
+        [Refused, Taken, Waiting].into_iter().find(has).unwrap_or(Done)
+    }
+}
+
+impl v1::OptionPath {
+    /// Whether the path includes the whole option with this code and enterprise, or else this sub-option of it.
+    #[must_use]
+    pub fn covers(&self, (code, enterprise): (u16, u32), sub_option: Option<u16>) -> bool {
+        self.code == u32::from(code)
+            && self.enterprise.is_none_or(|own| own == enterprise)
+            && (self.sub_option.is_none() || self.sub_option == sub_option.map(u32::from))
+    }
+}
