@@ -135,7 +135,7 @@ impl Network {
 
     /// The pools that overlap with an address or prefix.
     pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
-        let before_end = self.indexes.pool_starts.range(..=prefix.last_bits()).rev();
+        let before_end = self.indexes.pools_starting_up_to(prefix.last_bits()).iter().rev();
         before_end
             .filter_map(|(_, at)| self.pools.get(*at))
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())

@@ -207,7 +207,7 @@ impl Network {
     /// The pool that leases exactly this address or prefix.
     #[must_use]
     pub fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
-        let (_, position) = self.indexes.pool_starts.range(..=prefix.bits()).next_back()?;
+        let (_, position) = self.indexes.pools_starting_up_to(prefix.bits()).last()?;
         self.pools.get(*position).filter(|pool| pool.geometry.slot_of(prefix).is_some())
     }
 
@@ -258,7 +258,8 @@ pub(super) struct Indexes {
     /// Maps on-link prefixes to links. Nested prefixes are omitted.
     pub(super) on_link: BTreeMap<Prefix, usize>,
     pub(super) pools: BTreeMap<PoolId, usize>,
-    pub(super) pool_starts: BTreeMap<u128, usize>,
+    /// Sorted. It is searched for every lease in a message, and a range of a B-tree takes more steps.
+    pool_starts: Vec<(u128, usize)>,
     pub(super) pools_by_link: BTreeMap<LinkId, Vec<usize>>,
     pub(super) relationships: BTreeMap<RelationshipId, usize>,
     pub(super) zone_names: BTreeMap<String, usize>,
@@ -287,11 +288,16 @@ impl Indexes {
             link_names: index_by(links, |link| link.name.clone()),
             on_link: on_link.into_iter().collect(),
             pools: index_by(pools, |pool| pool.id),
-            pool_starts: index_by(pools, |pool| pool.geometry.first_bits()),
+            pool_starts: Vec::from_iter(index_by(pools, |pool| pool.geometry.first_bits())),
             pools_by_link,
             relationships: index_by(relationships, |relationship| relationship.id),
             ..Self::default()
         }
+    }
+
+    /// The first address and position of each pool that starts at or before an address, in order.
+    pub(super) fn pools_starting_up_to(&self, address: u128) -> &[(u128, usize)] {
+        &self.pool_starts[..self.pool_starts.partition_point(|(start, _)| *start <= address)]
     }
 
     pub(super) fn add_hosts(&mut self, hosts: &[Arc<Host>]) {

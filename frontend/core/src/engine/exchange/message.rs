@@ -45,8 +45,11 @@ pub(super) fn listed_prefixes<'m>(ia: &Ia<'m>) -> impl Iterator<Item = Prefix> +
 /// Like [`listed_prefixes`], but collected and deduplicated.
 pub(super) fn distinct_prefixes(ia: &Ia<'_>) -> Prefixes {
     let mut all = SmallVec::new();
+    // An IA can list hundreds of leases, so comparing each with all others would be slow.
+    let mut sorted = Prefixes::new();
     for prefix in listed_prefixes(ia) {
-        if !all.contains(&prefix) {
+        if let Err(at) = sorted.binary_search(&prefix) {
+            sorted.insert(at, prefix);
             all.push(prefix);
         }
     }
