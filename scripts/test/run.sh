@@ -11,7 +11,7 @@ rm -rf "$logs"
 mkdir -p "$logs"
 trap 'kill $(jobs -p) $(cat "$logs"/*.pid 2>/dev/null) 2>/dev/null; exit 130' INT TERM HUP
 
-cargo_test=(cargo test --locked --no-fail-fast --tests --)
+cargo_test=(cargo test --locked --no-fail-fast)
 # Most tests wait for timers, so more of them run than there are cores.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) < 10 ? $(nproc) + 3 : 12))}
 ulimit -Sn "$(ulimit -Hn)"
@@ -30,13 +30,15 @@ step() { # name, description, command...
 }
 
 quick() {
-    step simulation "clusters under simulated faults (about a minute)" "${cargo_test[@]}" simulation:: &
-    step tests "unit tests, then real processes on loopback (about 5 minutes)" "${cargo_test[@]}" --skip simulation::
+    # Cargo runs one test binary at a time. Side by side, the CPU-bound ones use the time in which the others wait.
+    step simulation "clusters under simulated faults" nice "${cargo_test[@]}" --test sim &
+    step unit "unit tests, and Raft's contract" "${cargo_test[@]}" --lib --bins --test contract &
+    step processes "real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --test integration
     wait
 }
 
 system() {
-    local ignored=("${cargo_test[@]}" --ignored --skip on_demand) binary=$target/debug/leasehold root='' history
+    local ignored=("${cargo_test[@]}" --tests -- --ignored --skip on_demand) binary=$target/debug/leasehold root='' history
     local long=(simulation:: sabotage:: model::) idle=(chrt --idle 0)
     unshare --net --mount true 2>/dev/null || root="needs root and network namespaces"
     history=$(scripts/test/released-binary.sh latest --check 2>&1)
