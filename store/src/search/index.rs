@@ -108,23 +108,37 @@ impl SearchIndex {
         after: RecordKey,
         terms: Option<&[&[u8]]>,
     ) -> (Vec<Record>, Option<RecordKey>) {
-        let start = self.blocks.range(..=after).next_back().map_or(after, |(start, _)| *start);
+        let start = self.block_start(after);
         if self.outdated.remove(&start) {
             self.rebuild(machine, start);
         }
-        let wanted: Option<Vec<u32>> =
-            terms.map(|terms| terms.iter().map(|term| hash(&self.hasher, term)).collect());
-        let may_match = |hashes: &[u32]| {
-            wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|hash| hashes.binary_search(hash).is_ok()))
-        };
-        let mut records = Vec::new();
-        if self.blocks.get(&start).is_some_and(|block| may_match(&block.hashes)) {
-            records.extend(self.rest_of_block(machine, after).filter_map(|(_, record)| record));
+        // After a reset, `after` may lie in the part that was just split off, whose size is unbounded.
+        if self.outdated.contains(&self.block_start(after)) {
+            return (Vec::new(), Some(after));
         }
-        let next = self.blocks_after(after).enumerate().find(|(skipped, (start, hashes))| {
-            *skipped == SKIP_MAX || self.outdated.contains(start) || may_match(hashes)
-        });
-        (records, next.map(|(_, (start, _))| start))
+        if let Some(terms) = terms {
+            let next = self.skip(after, terms);
+            if next != Some(after) {
+                return (Vec::new(), next);
+            }
+        }
+        let records = self.rest_of_block(machine, after).filter_map(|(_, record)| record).collect();
+        (records, self.block_end(after))
+    }
+
+    /// Advances `after` past a bounded number of blocks that have none of the terms. Returns `None` if the table ends.
+    pub(crate) fn skip(&self, after: RecordKey, terms: &[&[u8]]) -> Option<RecordKey> {
+        let wanted: Vec<u32> = terms.iter().map(|term| hash(&self.hasher, term)).collect();
+        for (skipped, (start, block)) in self.blocks.range(self.block_start(after)..).enumerate() {
+            if discriminant(start) != discriminant(&after) {
+                break;
+            }
+            let has_term = wanted.iter().any(|hash| block.hashes.binary_search(hash).is_ok());
+            if has_term || self.outdated.contains(start) || skipped == SKIP_MAX {
+                return Some(after.max(*start));
+            }
+        }
+        None
     }
 
     /// The memory used, assuming half-full tree nodes and 16 bytes of overhead per allocation.
@@ -156,12 +170,15 @@ impl SearchIndex {
         self.blocks.insert(start, Block { hashes: hashes.as_slice().into(), changes: 0 });
     }
 
-    /// The later blocks of the same table.
-    fn blocks_after(&self, key: RecordKey) -> impl Iterator<Item = (RecordKey, &[u32])> {
-        let later = self.blocks.range((Bound::Excluded(key), Bound::Unbounded));
-        later
-            .map(|(start, block)| (*start, &block.hashes[..]))
-            .take_while(move |(start, _)| discriminant(start) == discriminant(&key))
+    /// The key of the block that covers the records just after `after`.
+    fn block_start(&self, after: RecordKey) -> RecordKey {
+        self.blocks.range(..=after).next_back().map_or(after, |(start, _)| *start)
+    }
+
+    /// The last key that the same block covers, or `None` for the last block of a table.
+    fn block_end(&self, after: RecordKey) -> Option<RecordKey> {
+        let (next, _) = self.blocks.range((Bound::Excluded(after), Bound::Unbounded)).next()?;
+        if discriminant(next) == discriminant(&after) { Some(*next) } else { None }
     }
 
     fn rest_of_block(
@@ -169,7 +186,7 @@ impl SearchIndex {
         machine: &Machine,
         after: RecordKey,
     ) -> impl Iterator<Item = (RecordKey, Option<Record>)> {
-        let end = self.blocks_after(after).next().map(|(start, _)| start);
+        let end = self.block_end(after);
         records_after(machine, after).take_while(move |(key, _)| end.is_none_or(|end| *key <= end))
     }
 }

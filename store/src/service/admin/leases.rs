@@ -2,19 +2,18 @@
 //!
 //! A list is not a consistent snapshot. Each chunk is current when it is read, and none is older than the call.
 
-use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 
-use futures::stream::{self, Stream};
-use leasehold_proto::types::Prefix;
+use futures::stream::{self, Stream, StreamExt};
 use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::RecordKey;
 use tonic::Status;
 
-use super::scan::{Filter, SCAN_LIMIT, lease_covering};
+use super::scan::{Filter, SCAN_LIMIT, Scan, lease_covering};
 use super::{AdminService, view};
 use crate::replica::{RecordsGuard, SharedReplica, lock};
-use crate::search::{Record, leases_above, table_starts};
+
+/// A stream reads fewer records per lock acquisition than other scans, because it also converts and buffers them.
+const STREAM_CHUNK_LEN: usize = 128;
 
 impl AdminService {
     /// The lease that covers an address.
@@ -35,35 +34,17 @@ impl AdminService {
 }
 
 /// Counts the matching leases whose clients accepted Reconfigure (SV-401).
-pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filter) -> u64 {
-    let mut count = 0;
-    let mut after = None;
-    loop {
-        let last = {
-            let replica = lock(replica);
-            let mut last: Option<Prefix> = None;
-            for (prefix, lease) in leases_above(&replica.machine, after).take(SCAN_LIMIT) {
-                last = Some(prefix);
-                let Some(lease) = &lease else { continue };
-                let accepts = lease.extra.as_ref().is_some_and(|extra| extra.reconfigure());
-                count += u64::from(accepts && filter.matches(lease, &replica.machine));
+pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: Filter) -> u64 {
+    let (mut scan, mut count) = (Scan::new(filter), 0);
+    while !scan.is_finished() {
+        scan.read_chunk(&lock(replica), SCAN_LIMIT, |lease| {
+            if lease.extra.as_ref().is_some_and(|extra| extra.reconfigure()) {
+                count += 1;
             }
-            last
-        };
-        let Some(last) = last else { return count };
-        after = Some(last);
+        });
         tokio::task::yield_now().await;
     }
-}
-
-/// The state of a list that is being sent.
-struct Listing {
-    replica: SharedReplica,
-    _records: RecordsGuard,
-    filter: Filter,
-    /// `None` at the end.
-    after: Option<RecordKey>,
-    ready: VecDeque<v1::LeaseInfo>,
+    count
 }
 
 /// Streams the matching leases in prefix order.
@@ -72,35 +53,66 @@ pub(super) fn stream(
     records: RecordsGuard,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
-    let start = filter.after.map(RecordKey::Lease).max(Some(table_starts()[0]));
-    let listing = Listing { replica, _records: records, filter, after: start, ready: VecDeque::new() };
-    stream::unfold(listing, |mut listing| async move {
-        // Each iteration advances the scan, so the loop ends.
-        while listing.ready.is_empty()
-            && let Some(after) = listing.after
-        {
-            listing.read_chunk(after);
-            tokio::task::yield_now().await;
+    let limit = filter.limit;
+    let start = (Scan::new(filter), replica, records);
+    let chunks = stream::unfold(start, |(mut scan, replica, records)| async move {
+        if scan.is_finished() {
+            return None;
         }
-        let lease = listing.ready.pop_front()?;
-        Some((Ok(lease), listing))
-    })
+        let mut chunk = Vec::new();
+        {
+            let replica = lock(&replica);
+            scan.read_chunk(&replica, STREAM_CHUNK_LEN, |lease| chunk.push(view::lease(&replica, &lease)));
+        }
+        tokio::task::yield_now().await;
+        Some((chunk, (scan, replica, records)))
+    });
+    chunks.flat_map(stream::iter).take(limit).map(Ok)
 }
 
-impl Listing {
-    fn read_chunk(&mut self, after: RecordKey) {
-        let mut replica = lock(&self.replica);
-        let (records, next) =
-            replica.candidates(after, self.filter.term().as_ref().map(std::slice::from_ref));
-        for record in records {
-            if let Record::Lease(lease) = record
-                && self.filter.remaining > 0
-                && self.filter.matches(&lease, &replica.machine)
-            {
-                self.filter.remaining -= 1;
-                self.ready.push_back(view::lease(&replica, &lease));
+#[cfg(test)]
+mod tests {
+    use leasehold_proto::types::Prefix;
+
+    use super::super::fixtures::replica_with;
+    use super::super::listing::collect;
+    use super::*;
+
+    fn address(n: u32) -> Prefix {
+        Prefix::address(0x2001_0db8 << 96 | u128::from(n))
+    }
+
+    async fn expect(replica: &SharedReplica, request: v1::ListLeasesRequest, numbers: std::ops::Range<u32>) {
+        let expected: Vec<_> = numbers.map(address).collect();
+        let list = collect(replica, &request).await.unwrap();
+        assert_eq!(Vec::from_iter(list.leases.iter().map(|lease| lease.prefix())), expected, "{request:?}");
+
+        let filter = Filter::of(&request, &lock(replica).machine).unwrap();
+        let records = lock(replica).keep_records().unwrap();
+        let streamed = stream(replica.clone(), records, filter)
+            .map(|info| convert::prefix(&info.unwrap().lease.unwrap().prefix.unwrap()).unwrap());
+        assert_eq!(streamed.collect::<Vec<_>>().await, expected, "{request:?}");
+    }
+
+    #[tokio::test]
+    async fn streams_and_pages_have_the_same_leases_however_much_is_indexed() {
+        let (replica, all) = (replica_with(640), v1::ListLeasesRequest::default);
+        let after = |n| Some(address(n).into());
+        loop {
+            expect(&replica, all(), 0..640).await;
+            expect(&replica, v1::ListLeasesRequest { after: after(9), limit: 200, ..all() }, 10..210).await;
+            for n in [0_u32, 127, 128, 255, 256, 639, 640] {
+                let mac = [&[2, 0][..], &n.to_be_bytes()].concat();
+                let duid = [&[0, 4][..], &address(n).ip().octets()].concat();
+                let end = 640.min(n + 1);
+                expect(&replica, v1::ListLeasesRequest { mac, ..all() }, n..end).await;
+                let resumed = v1::ListLeasesRequest { duid, after: after(128), ..all() };
+                expect(&replica, resumed, n.max(129)..end).await;
+            }
+            let replica = &mut *lock(&replica);
+            if !replica.search_index.rebuild_next(&replica.machine) {
+                break;
             }
         }
-        self.after = if self.filter.remaining > 0 { next } else { None };
     }
 }

@@ -12,10 +12,9 @@ use leasehold_store_core::machine::SharedLease;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::scan::{Filter, SCAN_LIMIT};
+use super::scan::{Filter, SCAN_LIMIT, Scan};
 use super::view;
 use crate::replica::{SharedReplica, lock};
-use crate::search::leases_above;
 
 /// Leases in prefix order. Each costs only a reference, until the state machine changes its page.
 pub(super) struct List {
@@ -39,23 +38,18 @@ pub(super) async fn collect(
     replica: &SharedReplica,
     selection: &v1::ListLeasesRequest,
 ) -> Result<List, Status> {
-    let filter = Filter::of(selection, &lock(replica).machine)?;
-    let limit = if selection.limit == 0 { usize::MAX } else { selection.limit as usize };
+    let mut scan = Scan::new(Filter::of(selection, &lock(replica).machine)?);
+    let limit = scan.filter.limit;
     let _guard = TrackingGuard(replica);
     lock(replica).changed_leases = Some(BTreeSet::new());
-    let (mut leases, mut after) = (Vec::new(), filter.after);
+    let mut leases = Vec::new();
     loop {
         {
-            let machine = &lock(replica).machine;
-            for (prefix, lease) in leases_above(machine, after.take()).take(SCAN_LIMIT) {
-                after = Some(prefix);
-                leases.extend(
-                    lease.filter(|lease| filter.matches(lease, machine)).map(|lease| machine.share(lease)),
-                );
-            }
+            let replica = lock(replica);
+            scan.read_chunk(&replica, SCAN_LIMIT, |lease| leases.push(replica.machine.share(lease)));
         }
         // Read past the limit, since some leases may no longer match by the end.
-        if after.is_none() || leases.len() >= limit.saturating_add(SCAN_LIMIT) {
+        if scan.is_finished() || leases.len() >= limit.saturating_add(SCAN_LIMIT) {
             break;
         }
         tokio::task::yield_now().await;
@@ -67,16 +61,17 @@ pub(super) async fn collect(
             .take()
             .ok_or_else(|| Status::unavailable("this node reloaded its state during the request"))?;
         let machine = &replica.machine;
-        let reread =
-            changed.iter().filter(|prefix| after.is_none_or(|last| **prefix <= last)).filter_map(|prefix| {
-                let fixed = machine.reservation(*prefix).and_then(|reserved| machine.fixed_lease(reserved));
-                fixed
-                    .or_else(|| machine.lease(*prefix))
-                    .filter(|lease| filter.matches(lease, machine))
-                    .map(|lease| machine.share(lease))
-            });
+        let mut reread = Vec::new();
+        for prefix in changed.iter().take_while(|prefix| scan.has_passed(**prefix)) {
+            let fixed = machine.reservation(*prefix).and_then(|reserved| machine.fixed_lease(reserved));
+            if let Some(lease) = fixed.or_else(|| machine.lease(*prefix))
+                && scan.filter.matches(&lease, machine)
+            {
+                reread.push(machine.share(lease));
+            }
+        }
         let (cluster_time_ms, unix_ms) = view::now(&replica);
-        let list = List { leases: reread.collect(), revision: replica.revision(), cluster_time_ms, unix_ms };
+        let list = List { leases: reread, revision: replica.revision(), cluster_time_ms, unix_ms };
         (changed, list)
     };
     if !changed.is_empty() {

@@ -174,51 +174,12 @@ fn client_needles(host: &Host) -> Vec<Needle> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-    use std::sync::Mutex;
     use std::time::Instant;
 
-    use leasehold_proto::v1;
     use leasehold_store_core::machine::RecordKey;
-    use prost::Message;
 
+    use super::super::fixtures::replica_with;
     use super::*;
-    use crate::replica::Replica;
-
-    /// The row of a relayed lease with its own DUID, MAC address, link-local address, name and port.
-    fn row(n: u32) -> (Vec<u8>, Vec<u8>) {
-        let [address, peer] =
-            [0x2001_0db8_u128, 0xfe80_0000].map(|high| (high << 96 | u128::from(n)).to_be_bytes().to_vec());
-        let (number, port) = (n.to_be_bytes(), format!("port-{n:07}"));
-        let chain =
-            [&[12; 18][..], &peer, &[0, 79, 0, 8, 0, 1, 2, 0], &number, &[0, 18, 0, 12], port.as_bytes()];
-        let lease = v1::Lease {
-            prefix: Some(v1::Prefix { address: address.clone(), length_bits: 128 }),
-            pool: 1,
-            binding: Some(v1::BindingKey {
-                link: 1,
-                duid: [&[0, 4][..], &address].concat(),
-                kind: 1,
-                iaid: 1,
-            }),
-            state: v1::LeaseState::Active.into(),
-            relay: Some(v1::RelayData {
-                relay_chain: chain.concat(),
-                peer_address: peer,
-                ..Default::default()
-            }),
-            name: Some(v1::NameState { fqdn: format!("pc-{n}.example.org."), ..Default::default() }),
-            ..Default::default()
-        };
-        ([&[7][..], &address, &[128]].concat(), lease.encode_to_vec())
-    }
-
-    fn replica_with(leases: u32) -> SharedReplica {
-        let mut replica = Replica::new(Default::default(), Arc::default());
-        replica.machine =
-            Machine::from_rows(&mut Machine::default().rows().chain((0..leases).map(row))).unwrap();
-        Arc::new(Mutex::new(replica))
-    }
 
     async fn count(replica: &SharedReplica, text: &str) -> usize {
         let mut matches = Matches::new(replica, 100);
@@ -232,6 +193,18 @@ mod tests {
         for n in [599, 0, 127, 128, 255, 256, 383, 384, 600] {
             assert_eq!(count(&replica, &format!("pc-{n}")).await, usize::from(n < 600), "{n}");
         }
+    }
+
+    #[test]
+    fn a_search_resumes_in_bounded_steps_after_the_index_is_reset() {
+        let (replica, mut read) = (replica_with(2000), 0);
+        let mut position = Some(RecordKey::Lease(Prefix::address(0x2001_0db8 << 96 | 500)));
+        while let Some(after) = position {
+            let (records, next) = lock(&replica).candidates(after, Some(&[b"pc-1000"]));
+            read += records.len();
+            position = next;
+        }
+        assert!((1..=256).contains(&read), "{read}");
     }
 
     #[tokio::test]

@@ -8,6 +8,8 @@ mod audit;
 mod backup;
 mod calls;
 mod errors;
+#[cfg(test)]
+mod fixtures;
 mod history;
 mod hooks;
 mod hosts;

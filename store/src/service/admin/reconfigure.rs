@@ -49,7 +49,7 @@ impl AdminService {
             Some(Whom::Everyone(_)) | None => {}
         }
         let filter = Filter::of(&filter, &lock(&self.replica).machine)?;
-        let leases = leases::count_reconfigurable(&self.replica, &filter).await;
+        let leases = leases::count_reconfigurable(&self.replica, filter).await;
         match self.propose(Command::Reconfigure { target, message }).await? {
             Outcome::ReconfigureRequested { number } => {
                 let what = format!("asked for {}", errors::message(message));

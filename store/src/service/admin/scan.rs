@@ -6,14 +6,61 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::trace::LINK_LAYER_LEN_MAX;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::Machine;
+use leasehold_store_core::machine::{Machine, RecordKey};
 use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::Status;
 
 use super::{errors, view};
+use crate::replica::Replica;
+use crate::search::leases_above;
 
 /// Maximum number of records scanned per lock acquisition.
 pub(super) const SCAN_LIMIT: usize = 8192;
+
+/// Reads the leases that match a filter in prefix order. The caller releases the lock between chunks.
+pub(super) struct Scan {
+    pub(super) filter: Filter,
+    /// Where the next chunk resumes.
+    after: Option<Prefix>,
+    is_finished: bool,
+}
+
+impl Scan {
+    pub(super) fn new(filter: Filter) -> Self {
+        Self { after: filter.after, filter, is_finished: false }
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.is_finished
+    }
+
+    pub(super) fn has_passed(&self, prefix: Prefix) -> bool {
+        self.is_finished || Some(prefix) <= self.after
+    }
+
+    /// Reads up to `len` records, and passes the matching leases to `visit`.
+    pub(super) fn read_chunk(&mut self, replica: &Replica, len: usize, mut visit: impl FnMut(Arc<Lease>)) {
+        if let Some(term) = self.filter.term() {
+            let after = RecordKey::Lease(self.after.unwrap_or(Prefix::address(0)));
+            let Some(RecordKey::Lease(after)) = replica.search_index.skip(after, &[term]) else {
+                self.is_finished = true;
+                return;
+            };
+            self.after = Some(after);
+        }
+        let mut scanned = 0;
+        for (prefix, lease) in leases_above(&replica.machine, self.after).take(len) {
+            scanned += 1;
+            self.after = Some(prefix);
+            if let Some(lease) = lease
+                && self.filter.matches(&lease, &replica.machine)
+            {
+                visit(lease);
+            }
+        }
+        self.is_finished = scanned < len;
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct Filter {
@@ -24,9 +71,8 @@ pub(super) struct Filter {
     state: Option<LeaseState>,
     kind: v1::IaKind,
     is_ended: bool,
-    /// Where the scan resumes.
-    pub(super) after: Option<Prefix>,
-    pub(super) remaining: u64,
+    after: Option<Prefix>,
+    pub(super) limit: usize,
 }
 
 impl Filter {
@@ -50,25 +96,15 @@ impl Filter {
                 Some(LeaseState::try_from(number).map_err(unknown)?)
             }
         };
-        let remaining = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
+        let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
         let mac = (!request.mac.is_empty()).then(|| mac_needle(&request.mac)).transpose()?;
         let after = request.after.as_ref().map(convert::prefix).transpose();
         let after = after.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        Ok(Self {
-            link,
-            pool,
-            duid,
-            mac,
-            state,
-            kind: request.kind(),
-            is_ended: request.ended,
-            after,
-            remaining,
-        })
+        Ok(Self { link, pool, duid, mac, state, kind: request.kind(), is_ended: request.ended, after, limit })
     }
 
     /// A term under which every matching lease is indexed.
-    pub(super) fn term(&self) -> Option<&[u8]> {
+    fn term(&self) -> Option<&[u8]> {
         let duid = self.duid.as_ref().filter(|duid| !duid.looks_like_link_layer());
         duid.map(Duid::as_bytes).or(self.mac.as_ref().map(Needle::bytes))
     }

@@ -1,7 +1,8 @@
 //! A node's index of held leases by every query key (LQ-11).
 //!
 //! It is built on the first query and then follows the recent changes. A node that is never queried pays nothing, and
-//! a large query does not hold the machine's lock.
+//! a large query does not hold the machine's lock. The search index cannot replace it: a lookup there visits every
+//! block, and holds that lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
