@@ -19,6 +19,7 @@ use super::merge::Merger;
 use super::records::{Records, trimmed};
 use super::row::{Omission, Row, RowReader};
 use super::unique_names::UniqueNames;
+use super::warnings::Warning;
 use super::{infoblox, json, names};
 use crate::StoreAccess;
 
@@ -113,9 +114,9 @@ impl<'t> HostReader<'t> {
         self.rows.network = Some(network);
     }
 
-    /// The warnings so far, each to be printed after `FILE:`.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.rows.warnings.lines()
+    /// The warnings so far.
+    pub(super) fn warnings(&self) -> Vec<Warning> {
+        self.rows.warnings.to_vec()
     }
 
     /// The next row that has an explicit name or cannot be imported, with the reason. [`Self::remaining_rows`] has the

@@ -18,6 +18,7 @@ use super::list;
 use super::preview::{Difference, Preview};
 use super::row::Row;
 use super::sync::{Inventory, SyncOptions};
+use super::warnings::Warning;
 use crate::{AdminError, StoreAccess};
 
 /// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
@@ -44,9 +45,8 @@ pub struct ImportReport {
     dry_run: bool,
     /// `None` except in a dry run.
     pub changes: Option<Vec<Difference>>,
-    /// Each to be printed after `FILE:`.
     #[serde(skip)]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 impl ImportReport {
@@ -130,14 +130,14 @@ pub async fn import(
         }
         return Err(failure);
     }
-    let mut warnings: Vec<String> = reader.warnings().collect();
+    let mut warnings = reader.warnings();
     if let Some(Inventory { absent, .. }) = inventory {
         if totals.accepted() == 0 && totals.refused_count == 0 {
             let why = "the file has no host reservations, so --sync would remove all of the source's; check the export";
             return Err(file_error(file, why));
         }
         if !absent.is_empty() {
-            warnings.push(" warning: no host was removed, because some rows were refused".to_owned());
+            warnings.push(Warning::new(None, "no host was removed, because some rows were refused"));
         }
     }
     totals.skipped = reader.skipped;

@@ -31,3 +31,4 @@ pub use list::for_each;
 pub(crate) use names::derived as derived_name;
 pub use preview::Difference;
 pub use sync::SyncOptions;
+pub use warnings::Warning;

@@ -19,7 +19,7 @@ fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
             Some(why) => refused.push(format!("{}: {why}", row.line.unwrap())),
         }
     }
-    (hosts, refused, reader.warnings().collect())
+    (hosts, refused, reader.warnings().iter().map(ToString::to_string).collect())
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn imported(text: &str) -> (Vec<String>, String) {
         assert_eq!(error, None, "line {:?}", row.line);
         hosts.push(Vec::from_iter(cells(&notation, *row.host).join(" ").split_whitespace()).join(" "));
     }
-    (hosts, reader.warnings().collect())
+    (hosts, reader.warnings().iter().map(ToString::to_string).collect())
 }
 
 #[test]

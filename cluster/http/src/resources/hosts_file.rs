@@ -6,7 +6,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, stream};
-use leasehold_client::hosts::{self, Difference, ImportOptions, ImportReport, Refusal, SyncOptions};
+use leasehold_client::hosts::{self, Difference, ImportOptions, ImportReport, Refusal, SyncOptions, Warning};
 use leasehold_client::model::{HostReservation, source_of};
 use leasehold_common::output::LISTED_MAX;
 use leasehold_config::parser::spreadsheet_text;
@@ -77,9 +77,9 @@ struct HostImport {
 
 impl From<ImportReport> for HostImport {
     fn from(ImportReport { mut totals, changes, warnings, .. }: ImportReport) -> Self {
-        let warning = |text: &String| match text.strip_prefix(" warning: ") {
-            Some(about_file) => about_file.to_owned(),
-            None => format!("line {}", text.replacen(" warning:", "", 1)),
+        let warning = |Warning { line, message }| match line {
+            Some(line) => format!("line {line}: {message}"),
+            None => message,
         };
         for row in &mut totals.refused {
             row.reason = reword(&row.reason);
@@ -94,7 +94,7 @@ impl From<ImportReport> for HostImport {
             skipped: totals.skipped,
             refused_count: totals.refused_count,
             refused: totals.refused,
-            warnings: warnings.iter().map(warning).collect(),
+            warnings: warnings.into_iter().map(warning).collect(),
             changes: changes.into_iter().flatten().take(LISTED_MAX).collect(),
         }
     }
