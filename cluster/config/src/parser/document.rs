@@ -96,12 +96,17 @@ impl<'d> Table<'d> {
         }
     }
 
+    fn shape_of(&self, key: &str) -> Option<&Shape> {
+        self.known.iter().find(|known| known.key == key).map(|known| &known.shape)
+    }
+
     fn wrong_type(&self, at: usize, key: &str, expected: &str, found: &DeValue<'_>) {
         let written = found.as_str().unwrap_or_default();
         // A number or a boolean in quotes.
-        let is_quoted = match expected {
-            "an integer" => written.parse::<u64>().is_ok(),
-            _ => expected.contains("`true`") && written.parse::<bool>().is_ok(),
+        let is_quoted = match self.shape_of(key) {
+            Some(Shape::Number(..) | Shape::NumberOrNumbers(..)) => written.parse::<u64>().is_ok(),
+            Some(Shape::Flag) => written.parse::<bool>().is_ok(),
+            _ => false,
         };
         let remedy = if is_quoted { format!("; write {written} without quotes") } else { String::new() };
         self.problem(at, key, format!("must be {expected}, not {}{remedy}", type_name(found)));
@@ -135,10 +140,7 @@ impl<'d> Table<'d> {
         match value.get_ref().as_str() {
             Some(text) => Some(Located { value: text.to_owned(), at }),
             None => {
-                let is_duration = self
-                    .known
-                    .iter()
-                    .any(|known| known.key == key && matches!(known.shape, Shape::Duration(_)));
+                let is_duration = matches!(self.shape_of(key), Some(Shape::Duration(_)));
                 let expected =
                     if is_duration { "a duration with a unit, such as \"3600s\"" } else { "a quoted string" };
                 self.wrong_type(at, key, expected, value.get_ref());
