@@ -15,7 +15,7 @@ use leasehold_frontend::io::InterfaceName;
 use leasehold_frontend::io::socket::SERVER_PORT;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::members;
-use leasehold_proto_grpc::tls::{Material, SecurityConfig, TlsError, TlsFiles};
+use leasehold_proto_grpc::tls::{FileKind, Material, SecurityConfig, TlsError, TlsFiles};
 use leasehold_store::history::LinesConfig;
 
 use super::frontend::FrontendFile;
@@ -160,18 +160,15 @@ pub(super) fn check_relays(root: &mut Table<'_>, frontend: &FrontendFile) {
 }
 
 /// The `[tls]` key that an error refers to.
-fn key_of(error: &TlsError, files: &TlsFiles) -> &'static str {
+fn key_of(error: &TlsError) -> &'static str {
     match error {
         TlsError::KeyExposed { .. } | TlsError::KeyMismatch { .. } => "key",
-        // Two keys may refer to the same file.
-        TlsError::Read { what, .. } | TlsError::Content { what, .. } if what.starts_with("certificate") => {
-            "cert"
-        }
-        TlsError::Read { path, .. } | TlsError::Content { path, .. } if *path == files.ca => "ca",
-        TlsError::Read { path, .. } | TlsError::Content { path, .. } if *path == files.key => "key",
-        TlsError::Read { path, .. } | TlsError::Content { path, .. } if Some(path) == files.crl.as_ref() => {
-            "crl"
-        }
+        TlsError::Read { what, .. } | TlsError::Content { what, .. } => match what {
+            FileKind::Ca => "ca",
+            FileKind::Cert => "cert",
+            FileKind::Key => "key",
+            FileKind::Crl => "crl",
+        },
         _ => "cert",
     }
 }
@@ -204,7 +201,7 @@ pub(super) fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: 
     let material = match Material::load(files) {
         Ok(material) => material,
         Err(error) => {
-            let key = key_of(&error, files);
+            let key = key_of(&error);
             return table.warning(table.offset(key), key, error.to_string());
         }
     };

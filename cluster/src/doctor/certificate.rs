@@ -136,7 +136,8 @@ mod tests {
             assert!(text.contains(expected) && text.contains("remedy"), "{text}");
         }
         let source = ErrorKind::PermissionDenied.into();
-        let closed = TlsError::Read { what: "key file", path: "key.pem".into(), source };
+        let closed =
+            TlsError::Read { what: leasehold_proto_grpc::tls::FileKind::Key, path: "key.pem".into(), source };
         assert!(matches!(unusable(&closed), Verdict::Unchecked(_)));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Messages identify the file or address and suggest a fix. They never contain key material (SEC-07).
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -10,27 +11,35 @@ use rustls::{AlertDescription, CertificateError};
 
 use crate::identity::IdentityError;
 
-// What error messages call each file.
-pub(super) const CA: &str = "CA file";
-pub(super) const CERT: &str = "certificate file";
-pub(super) const KEY: &str = "key file";
-pub(super) const CRL: &str = "revocation list";
+/// The file that an error is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileKind {
+    Ca,
+    Cert,
+    Key,
+    Crl,
+}
+
+impl fmt::Display for FileKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Ca => "CA file",
+            Self::Cert => "certificate file",
+            Self::Key => "key file",
+            Self::Crl => "revocation list",
+        })
+    }
+}
 
 /// An error loading TLS files or opening a listener.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot read {what} {}: {source}", path.display())]
-    Read {
-        /// `CA file`, `certificate file`, `key file` or `revocation list`.
-        what: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    Read { what: FileKind, path: PathBuf, source: io::Error },
     /// The file does not contain the expected PEM item.
     #[error("{what} {} is not usable: {detail}", path.display())]
     Content {
-        /// As in [`TlsError::Read`].
-        what: &'static str,
+        what: FileKind,
         path: PathBuf,
         /// What is wrong with it, and what to do.
         detail: String,
@@ -181,7 +190,7 @@ fn explain_alert(alert: AlertDescription) -> String {
     }
 }
 
-pub(super) fn content_error(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
+pub(super) fn content_error(what: FileKind, path: &Path, detail: &dyn fmt::Display) -> TlsError {
     let detail = format!("{detail}; regenerate it with `leasehold certs`");
     TlsError::Content { what, path: path.to_owned(), detail }
 }

@@ -8,7 +8,7 @@ use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use serde::Serialize;
 
-use super::error::{CERT, TlsError};
+use super::error::{FileKind, TlsError};
 use super::material::{certificates, load_key};
 use super::verify::parsed;
 use super::watch::{MutualTls, Stamp, stamp};
@@ -27,7 +27,7 @@ impl HttpsFiles {
     }
 
     fn load(&self) -> Result<Arc<CertifiedKey>, TlsError> {
-        load_key(&self.cert, &self.key, certificates(CERT, &self.cert)?, &ring::default_provider())
+        load_key(&self.cert, &self.key, certificates(FileKind::Cert, &self.cert)?, &ring::default_provider())
             .map(Arc::new)
     }
 

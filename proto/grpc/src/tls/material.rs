@@ -21,7 +21,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
 
-use super::error::{CA, CERT, KEY, TlsError, content_error, explain};
+use super::error::{FileKind, TlsError, content_error, explain};
 use super::origin::RevokedBefore;
 use super::pem::{explain_pem, pem_text, read_pem_items};
 use super::revocation;
@@ -76,9 +76,9 @@ impl Material {
         revoked: &Arc<RwLock<RevokedBefore>>,
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let cas = certificates(CA, &files.ca)?;
+        let cas = certificates(FileKind::Ca, &files.ca)?;
         let roots = Arc::new(load_roots(&files.ca, &cas)?);
-        let certificates = certificates(CERT, &files.cert)?;
+        let certificates = certificates(FileKind::Cert, &files.cert)?;
         let facts = certificate_info(&certificates[0])
             .map_err(|source| TlsError::Identity { path: files.cert.clone(), source })?;
         check_chain(files, &roots, &provider, &certificates, &facts)?;
@@ -278,7 +278,7 @@ fn check_chain(
 ) -> Result<(), TlsError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
         .build()
-        .map_err(|e| content_error(CA, &files.ca, &e))?;
+        .map_err(|e| content_error(FileKind::Ca, &files.ca, &e))?;
     verifier
         .verify_client_cert(&certificates[0], &certificates[1..], within_validity(facts))
         .map(|_| ())
@@ -288,16 +288,13 @@ fn check_chain(
 fn load_roots(path: &Path, cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in cas {
-        roots.add(certificate.clone()).map_err(|e| content_error(CA, path, &e))?;
+        roots.add(certificate.clone()).map_err(|e| content_error(FileKind::Ca, path, &e))?;
     }
     Ok(roots)
 }
 
 /// Reads one or more certificates from a file.
-pub(super) fn certificates(
-    what: &'static str,
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(what: FileKind, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     read_pem_items(what, path, "CERTIFICATE")
 }
 
@@ -307,15 +304,15 @@ pub(super) fn load_key(
     certificates: Vec<CertificateDer<'static>>,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    let failed = |source| TlsError::Read { what: KEY, path: path.to_owned(), source };
+    let failed = |source| TlsError::Read { what: FileKind::Key, path: path.to_owned(), source };
     let mut file = File::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
-    let unusable = || content_error(KEY, path, &"the file contains no usable private key");
+    let unusable = || content_error(FileKind::Key, path, &"the file contains no usable private key");
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
-        what: KEY,
+        what: FileKind::Key,
         path: path.to_owned(),
         detail: explain_pem(&error, &text, "private key"),
     })?;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rustls::pki_types::pem::{Error, PemObject};
 
-use super::error::TlsError;
+use super::error::{FileKind, TlsError};
 
 /// Maximum length of a PEM label quoted in an error.
 const LABEL_LEN_MAX: usize = 32;
@@ -52,7 +52,7 @@ fn first_label(text: &[u8]) -> Option<&str> {
 
 /// Reads one or more items of a kind from a PEM file.
 pub(super) fn read_pem_items<T: PemObject>(
-    what: &'static str,
+    what: FileKind,
     path: &Path,
     kind: &str,
 ) -> Result<Vec<T>, TlsError> {

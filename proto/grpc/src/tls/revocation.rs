@@ -21,7 +21,7 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
-use super::error::{CA, CRL, TlsError, content_error};
+use super::error::{FileKind, TlsError, content_error};
 use super::origin::RevokedBefore;
 use super::pem::read_pem_items;
 use super::verify::{certificate_info, refused, signatures_by};
@@ -41,13 +41,13 @@ pub(super) fn verifier<'k>(
 ) -> Result<VerifierAndCas<'k>, TlsError> {
     let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
     let mut verifier = RevocationVerifier {
-        chain: builder().build().map_err(|e| content_error(CA, ca, &e))?,
+        chain: builder().build().map_err(|e| content_error(FileKind::Ca, ca, &e))?,
         lists: Vec::new(),
         serials: BTreeSet::new(),
         revoked: Arc::clone(revoked),
     };
     let Some(path) = crl else { return Ok((Arc::new(verifier), known.to_vec())) };
-    let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(CRL, path, "X509 CRL")?;
+    let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(FileKind::Crl, path, "X509 CRL")?;
     let mut covered = known.to_vec();
     covered.retain(|ca_cert| lists.iter().any(|list| is_signed_by(list, ca_cert, provider)));
     if covered.is_empty() {
@@ -55,7 +55,7 @@ pub(super) fn verifier<'k>(
             "it was issued by a CA that is not in {}; copy crl.pem from this cluster's CA directory",
             ca.display()
         );
-        return Err(TlsError::Content { what: CRL, path: path.to_owned(), detail });
+        return Err(TlsError::Content { what: FileKind::Crl, path: path.to_owned(), detail });
     }
     for list in lists {
         if let Ok((_, parsed)) = CertificateRevocationList::from_der(&list) {
@@ -64,7 +64,7 @@ pub(super) fn verifier<'k>(
                 .extend(parsed.iter_revoked_certificates().map(|entry| entry.raw_serial().to_vec()));
         }
         let built = builder().with_crls([list]).only_check_end_entity_revocation().build();
-        verifier.lists.push(built.map_err(|e| content_error(CRL, path, &e))?);
+        verifier.lists.push(built.map_err(|e| content_error(FileKind::Crl, path, &e))?);
     }
     Ok((Arc::new(verifier), covered))
 }
