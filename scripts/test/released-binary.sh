@@ -26,7 +26,7 @@ if [ ! -x "$directory/leasehold" ]; then
     export ROCKSDB_LIB_DIR=${library%/*} CARGO_INCREMENTAL=0
     [[ $library = *.so ]] || export ROCKSDB_STATIC=1
     # The tests put little load on it, so it is not optimised.
-    cargo rustc --locked --package leasehold --bin leasehold --target-dir target --config profile.dev.debug=false \
+    RUSTFLAGS=-Copt-level=0 cargo rustc --locked --package leasehold --bin leasehold --target-dir target --config profile.dev.debug=false \
         --config profile.dev.debug-assertions=false -- "-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR" >&2 9>&-
     mv target/debug/leasehold "$directory/"
     rm -rf "$directory/source"
