@@ -10,6 +10,7 @@ use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use leasehold_tests::dhcp::{Level, Message};
 use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use nix::sys::signal::Signal;
@@ -60,7 +61,9 @@ fn run_round(lab: &Lab, send_threads: u8) -> Result<f64> {
         let threads = format!("/proc/{}/task", cluster.process(Node::Frontend(Side::A))?.pid());
         wait_until("the frontend to stop", TIMEOUT, || Ok(is_stopped(&threads)?.then_some(())))?;
         for client in burst * SOLICITS..(burst + 1) * SOLICITS {
-            relay.send_to(&solicit(lab.relay_link_address(), client), (lab.near_address(Side::A), 547))?;
+            let message =
+                Message::relayed(&Level::new(lab.relay_link_address(), client + 1), &solicit(client));
+            relay.send_to(message.bytes(), (lab.near_address(Side::A), 547))?;
         }
         cluster.signal(Node::Frontend(Side::A), Signal::SIGCONT)?;
         std::thread::sleep(BURST_WAIT);

@@ -1,6 +1,7 @@
 //! The harness for end-to-end tests.
 //!
 //! - [`cluster`]: real processes on loopback.
+//! - [`dhcp`]: builds, relays and parses the messages of scripted clients.
 //! - [`netns`] and [`debian`]: third-party clients and relays in network namespaces, unpacked without installing.
 //! - [`interop`]: a Leasehold cluster in those namespaces.
 //! - [`failures`]: fault injection on that cluster, checked against captured traffic.
@@ -16,6 +17,7 @@
 pub mod clients;
 pub mod cluster;
 pub mod debian;
+pub mod dhcp;
 pub mod differential;
 pub mod disasters;
 pub mod disks;

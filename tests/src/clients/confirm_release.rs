@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use super::lifecycle::addresses;
-use super::message::{kind, status};
 use super::site::{ClientSite, TIMEOUT};
 use super::traffic::Exchange;
+use crate::dhcp::{kind, status};
 use crate::netns::{Ability, ClientMode, Place, wait_until};
 
 /// Reboots the clients that hold an address. Those that support Confirm must get Success; the others solicit and must
@@ -31,7 +31,7 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
         let exchange = wait_for_reply(site, *index, kind::CONFIRM, since)?;
         let subject = &site.subjects[*index];
         ensure!(
-            exchange.reply.status == Some(status::SUCCESS) && exchange.reply.ias == 0,
+            exchange.reply.status == Some(status::SUCCESS) && exchange.reply.ias.is_empty(),
             "{subject:?} received {:?}",
             exchange.reply
         );
@@ -72,7 +72,7 @@ pub fn confirm_elsewhere(site: &mut ClientSite<'_>) -> Result<()> {
         let exchange = wait_for_reply(site, *index, kind::CONFIRM, since)?;
         let subject = &site.subjects[*index];
         ensure!(
-            exchange.reply.status == Some(status::NOT_ON_LINK) && exchange.reply.ias == 0,
+            exchange.reply.status == Some(status::NOT_ON_LINK) && exchange.reply.ias.is_empty(),
             "{subject:?} received {:?}",
             exchange.reply
         );
@@ -124,7 +124,7 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
             let exchange = wait_for_reply(site, *index, kind::RELEASE, since)?;
             let (subject, reply) = (&site.subjects[*index], &exchange.reply);
             ensure!(
-                reply.status == Some(status::SUCCESS) && reply.ias == 0,
+                reply.status == Some(status::SUCCESS) && reply.ias.is_empty(),
                 "{subject:?} received {reply:?}"
             );
         }

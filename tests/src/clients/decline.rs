@@ -11,8 +11,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use super::lifecycle::addresses;
-use super::message::{kind, status};
 use super::site::{ClientSite, Program, TIMEOUT};
+use crate::dhcp::{kind, status};
 use crate::netns::{Ability, ClientMode, Place, wait_until};
 
 /// Each client that supports Decline declines a duplicate and obtains another address, and the store quarantines the
@@ -88,7 +88,7 @@ fn check_declined(
         Ok(site.traffic.first_exchange(subject.address, kind::DECLINE, since))
     })?;
     ensure!(
-        exchange.reply.status == Some(status::SUCCESS) && exchange.reply.ias == 0,
+        exchange.reply.status == Some(status::SUCCESS) && exchange.reply.ias.is_empty(),
         "{subject:?} received {:?}",
         exchange.reply
     );

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::message::{kind, option};
 use super::site::{ClientSite, Program, TIMEOUT};
+use crate::dhcp::{code, kind};
 use crate::netns::{ClientMode, wait_until};
 
 /// Every client must receive the DNS servers and no lease. The active frontend is killed on the first
@@ -29,7 +29,7 @@ pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
             Ok(site.traffic.first_exchange(subject.address, kind::INFORMATION_REQUEST, since))
         })?;
         ensure!(
-            exchange.reply.ias == 0 && exchange.reply.options.contains(&option::DNS_SERVERS),
+            exchange.reply.ias.is_empty() && exchange.reply.option(code::DNS_SERVERS).is_some(),
             "{subject:?} received {:?}",
             exchange.reply
         );

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use super::message::kind;
 use super::site::{ClientSite, Program};
+use crate::dhcp::kind;
 use crate::netns::{ClientMode, Node, Prefix, Side};
 
 /// A firewall rule that drops direct Renews: UDP to port 547 with a first byte of 5.

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::message::{kind, option};
 use super::site::{ACTIVE, ClientSite, Frontends, Program, TIMEOUT};
 use super::traffic::{CapturedReconfigure, ReplySummary};
+use crate::dhcp::{code, kind};
 use crate::netns::relay::{self, Upstream};
 use crate::netns::{Ability, ClientMode, Node, Place, Side, Verdicts, wait_until};
 
@@ -27,7 +27,7 @@ struct Reconfiguration {
 
 impl Reconfiguration {
     fn is_relayed(&self) -> bool {
-        self.trigger.message.levels > 0
+        !self.trigger.message.levels.is_empty()
     }
 }
 
@@ -123,8 +123,8 @@ fn check_key_received(site: &ClientSite<'_>, index: usize, since: Duration) -> R
     let exchange = site.traffic.first_exchange(subject.address, kind::REQUEST, since);
     let reply = exchange.with_context(|| format!("no Reply to a Request of {subject:?}"))?.reply;
     ensure!(
-        reply.options.contains(&option::RECONFIGURE_ACCEPT)
-            && reply.authentication.is_some_and(|authentication| authentication.is_key),
+        reply.option(code::RECONF_ACCEPT).is_some()
+            && reply.authentication().is_some_and(|authentication| authentication.is_key),
         "{subject:?} was given no key: {reply:?}"
     );
     Ok(())
@@ -151,7 +151,7 @@ fn force_renew(
         let trigger = site.traffic.reconfigures(subject.address, since).into_iter().next();
         let trigger = trigger.with_context(|| format!("{subject:?} was not asked"))?;
         let mut senders = addresses(site, sender).to_vec();
-        if trigger.message.levels > 0 {
+        if !trigger.message.levels.is_empty() {
             senders.extend(addresses(site, sender.other()));
         }
         ensure!(
@@ -161,8 +161,8 @@ fn force_renew(
         );
         ensure!(
             senders.contains(&trigger.from)
-                && trigger.message.reconfigure_type == Some(kind::RENEW)
-                && trigger.message.authentication.is_some_and(|authentication| !authentication.is_key),
+                && trigger.message.reconfigure_type() == Some(kind::RENEW)
+                && trigger.message.authentication().is_some_and(|authentication| !authentication.is_key),
             "{subject:?} was asked by {trigger:?}"
         );
         let renewed = site.traffic.first_sent(subject.address, kind::RENEW, since);
@@ -225,7 +225,7 @@ fn check_second_request(
     started: Duration,
 ) -> Result<()> {
     let subject = &site.subjects[first.index];
-    let values = [first, second].map(|result| result.trigger.message.authentication.map(|a| a.replay));
+    let values = [first, second].map(|result| result.trigger.message.authentication().map(|a| a.replay));
     ensure!(values[0] < values[1], "{subject:?} was sent the replay values {values:?}");
     // A Renew triggered by a refused Reconfigure would have arrived before the one for the second request.
     let frontends = [Side::A, Side::B].map(|side| addresses(site, side)).concat();
@@ -276,8 +276,8 @@ fn check_never_reconfigured(site: &ClientSite<'_>, index: usize, started: Durati
     let reply = exchange.with_context(|| format!("no Reply to a Request of {subject:?}"))?.reply;
     ensure!(
         !site.traffic.accepts_reconfigure(subject.address)
-            && !reply.options.contains(&option::RECONFIGURE_ACCEPT)
-            && !reply.options.contains(&option::AUTHENTICATION)
+            && reply.option(code::RECONF_ACCEPT).is_none()
+            && reply.option(code::AUTH).is_none()
             && site.traffic.reconfigures(subject.address, started).is_empty(),
         "{subject:?} was offered Reconfigure: {reply:?}"
     );

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::message::kind;
 use super::site::{ClientSite, Program};
 use super::traffic::ReplySummary;
+use crate::dhcp::kind;
 use crate::netns::relays::{ARRANGEMENTS, Arrangement, arrange};
 use crate::netns::{Ability, ClientMode};
 

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::message::kind;
 use super::rows::{self, Row};
 use super::traffic::{ReplySummary, Traffic, now};
+use crate::dhcp::kind;
 use crate::interop::{Deployment, Setup};
 use crate::netns::scenario::{ServerConfig, ServerUnderTest as _};
 use crate::netns::{

@@ -11,11 +11,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::message::{Message, kind, option};
+use crate::dhcp::{CLIENT_PORT, Parsed, SERVER_PORT, code, kind};
 use crate::netns::{Capture, Datagram, Lab, Prefix};
-
-const CLIENT_PORT: u16 = 546;
-const SERVER_PORT: u16 = 547;
 
 /// A message and the Reply to it.
 #[derive(Clone, Debug)]
@@ -28,7 +25,7 @@ pub struct Exchange {
     pub at: Duration,
     /// Source of the Reply.
     pub from: Ipv6Addr,
-    pub reply: Message,
+    pub reply: Parsed,
 }
 
 /// A summary of the Replies that a client received.
@@ -52,14 +49,14 @@ pub struct ReplySummary {
 pub struct CapturedReconfigure {
     pub at: Duration,
     pub from: Ipv6Addr,
-    pub message: Message,
+    pub message: Parsed,
     /// The raw datagram, including any relay levels.
     pub payload: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
 struct Record {
-    sent: Vec<(Duration, u8, [u8; 3])>,
+    sent: Vec<(Duration, u8, u32)>,
     exchanges: Vec<Exchange>,
     reconfigures: Vec<CapturedReconfigure>,
     accepts_reconfigure: bool,
@@ -142,15 +139,15 @@ impl Traffic {
             for exchange in
                 record.exchanges.iter().filter(|e| msg_types.contains(&e.msg_type) && e.at >= since)
             {
-                for lease in exchange.reply.leases.iter().filter(|lease| lease.valid_secs > 0) {
-                    if summary.leases.insert(lease.prefix) {
-                        summary.in_order.push(lease.prefix);
+                for lease in exchange.reply.assigned() {
+                    if summary.leases.insert(lease) {
+                        summary.in_order.push(lease);
                     }
                 }
                 summary.wait = summary.wait.max(exchange.at.saturating_sub(exchange.since));
                 summary.at = summary.at.max(exchange.at);
                 summary.from.insert(exchange.from);
-                summary.levels = summary.levels.max(exchange.reply.levels);
+                summary.levels = summary.levels.max(exchange.reply.levels.len());
             }
         });
         summary
@@ -186,12 +183,12 @@ pub fn now() -> Result<Duration> {
 }
 
 fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram<'_>) {
-    let Some(message) = Message::parse(datagram.payload) else { return };
+    let Ok(message) = Parsed::new(datagram.payload) else { return };
     if message.kind == kind::REPLY {
         if datagram.source.1 != SERVER_PORT {
             return;
         }
-        let client = message.peer.unwrap_or(datagram.destination.0);
+        let client = message.peer().unwrap_or(datagram.destination.0);
         let Some(record) = records.get_mut(&client) else { return };
         let Some(msg_type) = record.sent.iter().rev().find(|(.., id)| *id == message.transaction_id) else {
             return;
@@ -215,7 +212,7 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
         record.exchanges.push(Exchange { msg_type, since, at, from, reply: message });
     } else if message.kind == kind::RECONFIGURE {
         let (at, from, payload) = (datagram.at, datagram.source.0, datagram.payload.to_vec());
-        let client = message.peer.unwrap_or(datagram.destination.0);
+        let client = message.peer().unwrap_or(datagram.destination.0);
         records.entry(client).or_default().reconfigures.push(CapturedReconfigure {
             at,
             from,
@@ -223,10 +220,10 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
             payload,
         });
     } else if datagram.destination.1 == SERVER_PORT || datagram.source.1 == CLIENT_PORT {
-        let client = message.peer.unwrap_or(datagram.source.0);
+        let client = message.peer().unwrap_or(datagram.source.0);
         let record = records.entry(client).or_default();
         record.sent.push((datagram.at, message.kind, message.transaction_id));
-        record.accepts_reconfigure |= message.options.contains(&option::RECONFIGURE_ACCEPT);
+        record.accepts_reconfigure |= message.option(code::RECONF_ACCEPT).is_some();
     }
 }
 

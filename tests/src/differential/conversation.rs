@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::message::{Level, Message, code, kind};
-use super::response::{RequestContext, Response};
+use super::response::{RequestContext, normal_form};
+use crate::dhcp::{CLIENT_PORT, Level, Message, Parsed, SERVER_PORT, code, kind};
 use crate::netns::{Lab, Node, Place, Prefix, Side, wait_until};
 
 /// How long a server may take to answer a probe before it counts as dead.
@@ -28,8 +28,6 @@ const IDS_PER_SCRIPT: u32 = 0x100;
 const FAR_RELAY: &str = "2001:db8:2::1";
 /// Recorded in place of a message when a script aborts.
 const END: &str = "end";
-const CLIENT_PORT: u16 = 546;
-const SERVER_PORT: u16 = 547;
 /// A port that relays do not use without the Relay Source Port option.
 const ODD_PORT: u16 = 10_547;
 
@@ -99,7 +97,7 @@ impl Sockets {
                 return Ok(None);
             }
             match receive(&self.client) {
-                Ok(response) => Ok(Response::parse(&response)?.server_id().map(<[u8]>::to_vec)),
+                Ok(response) => Ok(Parsed::from_server(&response)?.server_id().map(<[u8]>::to_vec)),
                 Err(_) => Ok(None),
             }
         })?;
@@ -131,7 +129,8 @@ impl Sockets {
         let mut responses = Vec::new();
         loop {
             let datagram = receive(socket).context("the server does not answer an Information-request")?;
-            if Response::parse(&datagram).is_ok_and(|response| response.transaction_id() == self.probes.get())
+            if Parsed::from_server(&datagram)
+                .is_ok_and(|response| response.transaction_id == self.probes.get())
             {
                 break;
             }
@@ -150,7 +149,7 @@ impl Sockets {
         message: &Message,
         transaction_id: u32,
         timeout: Duration,
-    ) -> Result<Option<Response>> {
+    ) -> Result<Option<Parsed>> {
         let (socket, to) = match message.bytes() {
             [kind::RELAY_FORWARD, ..] => (&self.relay, self.global),
             _ => (&self.client, self.multicast),
@@ -158,8 +157,8 @@ impl Sockets {
         socket.set_read_timeout(Some(timeout))?;
         socket.send_to(message.bytes(), to).context("cannot send")?;
         while let Ok(datagram) = receive(socket) {
-            let response = Response::parse(&datagram)?;
-            if response.transaction_id() == transaction_id {
+            let response = Parsed::from_server(&datagram)?;
+            if response.transaction_id == transaction_id {
                 return Ok(Some(response));
             }
         }
@@ -218,7 +217,7 @@ impl Step {
 
 /// The response, if any, from which a script reads its leases.
 #[derive(Debug, Default)]
-pub struct Received(Option<Response>);
+pub struct Received(Option<Parsed>);
 
 impl Received {
     /// The first address in the IA_NA with this IAID.
@@ -240,7 +239,7 @@ impl Received {
     }
 
     fn lease(&self, ia_code: u16, iaid: u32) -> Result<Prefix> {
-        let leases = self.0.as_ref().map(|response| response.leases(ia_code, iaid)).unwrap_or_default();
+        let leases = self.0.as_ref().map(|response| response.assigned_to(ia_code, iaid)).unwrap_or_default();
         leases.first().copied().context("the script cannot go on: no lease was given")
     }
 }
@@ -447,9 +446,9 @@ impl<'w> Conversation<'w> {
         };
         let (received, lines) = match responses {
             [] => (Received::default(), vec!["silence".to_owned()]),
-            [response] => match Response::parse(response) {
+            [response] => match Parsed::from_server(response) {
                 Ok(response) => {
-                    let lines = response.lines(&request);
+                    let lines = normal_form(&response, &request);
                     (Received(Some(response)), lines)
                 }
                 Err(error) => (Received::default(), vec![format!("unreadable answer: {error:#}")]),
@@ -457,7 +456,7 @@ impl<'w> Conversation<'w> {
             many => (Received::default(), vec![format!("{} answers", many.len())]),
         };
         if let Some(response) = &received.0 {
-            self.known.extend(response.all_leases());
+            self.known.extend(response.listed());
         }
         (received, lines)
     }

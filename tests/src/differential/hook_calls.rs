@@ -8,10 +8,10 @@ use anyhow::{Context as _, Result};
 use serde_json::json;
 
 use super::conversation::Sockets;
-use super::message::{Level, Message, code, kind};
 use super::{Release, TIMEOUT, kea, ours};
 use crate::cluster::binary;
 use crate::debian;
+use crate::dhcp::{Level, Message, code, kind};
 use crate::netns::{Lab, Side, wait_until};
 
 /// Leaves out what depends on the clock, the server's choice of lease, or the interface, and the state of a released
@@ -82,7 +82,7 @@ pub fn record(lab: &Lab, is_kea: bool) -> Result<Vec<String>> {
             .pd(2, &leases[1]);
         let message = Message::relayed(&Level::on(&format!("2001:db8:2::{relay}")), &message);
         let reply = sockets.request(&message, number, TIMEOUT)?.context("no Reply")?;
-        leases = [reply.leases(code::IA_NA, 1), reply.leases(code::IA_PD, 2)];
+        leases = [reply.assigned_to(code::IA_NA, 1), reply.assigned_to(code::IA_PD, 2)];
         wait_until(&format!("the calls for message {number}"), TIMEOUT, || {
             Ok((read().matches("leases6_committed").count() >= number as usize).then_some(()))
         })?;

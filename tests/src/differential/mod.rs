@@ -1,15 +1,14 @@
 //! Sends the same messages to Leasehold and Kea and compares the responses.
 //!
 //! Both servers ([`ours`], [`kea`]) use the same configuration ([`site`]). Each of the [`scripts`] runs against both
-//! ([`conversation`]), and every difference needs an explanation ([`verdicts`], [`report`]). [`message`] and
-//! [`response`] encode and decode independently of the frontend's codec. Each server has its own lab, so neither sees
-//! the other's traffic. Add scripts to their group's file, and configuration for both servers to [`site`].
+//! ([`conversation`]), and every difference needs an explanation ([`verdicts`], [`report`]). [`response`] puts responses
+//! into a normal form. Each server has its own lab, so neither sees the other's traffic. Add scripts to their group's
+//! file, and configuration for both servers to [`site`].
 
 pub mod conversation;
 pub mod generated;
 pub mod hook_calls;
 mod kea;
-pub mod message;
 mod ours;
 pub mod report;
 pub mod response;

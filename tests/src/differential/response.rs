@@ -1,17 +1,16 @@
-//! Parses responses (RFC 9915 §8, §9, §21) and normalises them for comparison between servers.
+//! Normalises responses for comparison between servers.
 //!
 //! The normal form is a list of lines that omits what a server is free to choose: option order, status text and the
-//! specific lease within a pool. A lease is described by its pool and by whether the request listed it. The
-//! frontend's codec is not used, since it is under test.
+//! specific lease within a pool. A lease is described by its pool and by whether the request listed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::Ipv6Addr;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 
-use super::message::{ERP_DOMAIN, code, kind};
 use super::site;
+use crate::dhcp::{Ia, Opt, Parsed, ParsedLevel, code, kind, read_options};
 use crate::netns::Prefix;
 
 /// The request details needed to normalise a response.
@@ -27,212 +26,102 @@ pub struct RequestContext<'a> {
     pub known: &'a BTreeSet<Prefix>,
 }
 
-/// One level of a Relay-reply.
-#[derive(Debug)]
-struct RelayLevel {
-    hop_count: u8,
-    link: Ipv6Addr,
-    peer: Ipv6Addr,
-    options: Vec<Opt>,
-}
-
-#[derive(Clone, Debug)]
-struct Opt {
-    code: u16,
-    data: Vec<u8>,
-}
-
-/// A parsed response.
-#[derive(Debug)]
-pub struct Response {
-    levels: Vec<RelayLevel>,
-    kind: u8,
-    transaction_id: u32,
-    options: Vec<Opt>,
-}
-
-#[derive(Debug)]
-struct Ia {
-    iaid: u32,
-    t1: u32,
-    t2: u32,
-    leases: Vec<Lease>,
-    others: Vec<Opt>,
-}
-
-#[derive(Debug)]
-struct Lease {
-    prefix: Prefix,
-    preferred: u32,
-    valid: u32,
-    others: Vec<Opt>,
-}
-
-impl Response {
-    /// Reads a datagram from a server, and unwraps Relay-replies.
-    ///
-    /// # Errors
-    /// When the datagram is malformed.
-    pub fn parse(mut bytes: &[u8]) -> Result<Self> {
-        let mut levels = Vec::new();
-        while bytes.first() == Some(&kind::RELAY_REPLY) {
-            let (header, body) = bytes.split_at_checked(34).context("a relay header is truncated")?;
-            let mut options = read_options(body)?;
-            let at = options.iter().position(|option| option.code == code::RELAY_MESSAGE);
-            let inner = options.remove(at.context("a Relay-reply without Relay Message")?);
-            levels.push(RelayLevel {
-                hop_count: *header.get(1).context("truncated")?,
-                link: address_at(header, 2)?,
-                peer: address_at(header, 18)?,
-                options,
-            });
-            let length = inner.data.len();
-            let from = find(body, &inner.data).context("a Relay Message that is not there")?;
-            bytes = body.get(from..from + length).context("truncated")?;
+/// The normal form.
+pub(super) fn normal_form(response: &Parsed, request: &RequestContext<'_>) -> Vec<String> {
+    let mut lines = vec![match response.kind {
+        kind::ADVERTISE => "Advertise".to_owned(),
+        kind::REPLY => "Reply".to_owned(),
+        other => format!("message of type {other}"),
+    }];
+    if response.transaction_id != request.transaction_id {
+        lines.push("transaction id of another message".to_owned());
+    }
+    for (number, level) in response.levels.iter().enumerate() {
+        let ParsedLevel { hop_count, link, peer, options, .. } = level;
+        let name = format!("relay level {}", number + 1);
+        lines.push(format!("{name}: hop-count {hop_count}, link {link}, peer {peer}"));
+        lines.extend(options.iter().map(|option| format!("{name}: {}", format_option(option))));
+    }
+    for id in [code::CLIENT_ID, code::SERVER_ID] {
+        if response.option(id).is_none() {
+            lines.push(format!("no {}", name_of(id)));
         }
-        let (header, body) = bytes.split_at_checked(4).context("a header is truncated")?;
-        let word = u32_at(header, 0)?;
-        Ok(Self {
-            levels,
-            kind: *header.first().context("truncated")?,
-            transaction_id: word & 0x00ff_ffff,
-            options: read_options(body)?,
-        })
     }
-
-    pub fn transaction_id(&self) -> u32 {
-        self.transaction_id
-    }
-
-    /// The server's DUID.
-    pub fn server_id(&self) -> Option<&[u8]> {
-        self.first(code::SERVER_ID)
-    }
-
-    /// The leases with a nonzero valid lifetime in the given IA.
-    pub fn leases(&self, ia_code: u16, iaid: u32) -> Vec<Prefix> {
-        let ias = self.options.iter().filter(|option| option.code == ia_code);
-        let ias = ias.filter_map(|option| read_ia(option).ok()).filter(|ia| ia.iaid == iaid);
-        ias.flat_map(|ia| ia.leases).filter(|lease| lease.valid > 0).map(|lease| lease.prefix).collect()
-    }
-
-    /// All leases that are listed anywhere.
-    pub fn all_leases(&self) -> Vec<Prefix> {
-        let ias = self.options.iter().filter(|option| is_ia(option.code));
-        ias.filter_map(|option| read_ia(option).ok())
-            .flat_map(|ia| ia.leases)
-            .map(|lease| lease.prefix)
-            .collect()
-    }
-
-    /// The normal form.
-    pub fn lines(&self, request: &RequestContext<'_>) -> Vec<String> {
-        let mut lines = vec![match self.kind {
-            kind::ADVERTISE => "Advertise".to_owned(),
-            kind::REPLY => "Reply".to_owned(),
-            other => format!("message of type {other}"),
-        }];
-        if self.transaction_id != request.transaction_id {
-            lines.push("transaction id of another message".to_owned());
+    for option in &response.options {
+        match option.code {
+            code::CLIENT_ID if find(request.sent, &option.data).is_some() => {
+                lines.push("Client ID as sent".to_owned());
+            }
+            code::SERVER_ID if option.data == request.server_id => lines.push("own Server ID".to_owned()),
+            _ => lines.push(format_option(option)),
         }
-        for (number, level) in self.levels.iter().enumerate() {
-            let RelayLevel { hop_count, link, peer, options } = level;
-            let name = format!("relay level {}", number + 1);
-            lines.push(format!("{name}: hop-count {hop_count}, link {link}, peer {peer}"));
-            lines.extend(options.iter().map(|option| format!("{name}: {}", format_option(option))));
-        }
-        for id in [code::CLIENT_ID, code::SERVER_ID] {
-            if self.first(id).is_none() {
-                lines.push(format!("no {}", name_of(id)));
+    }
+    for ia in &response.ias {
+        lines.extend(ia_lines(ia, request));
+    }
+    lines.sort();
+    lines
+}
+
+/// The parts of the response that depend on the configuration, by name. IAs without leases are omitted.
+pub(super) fn aspects(response: &Parsed) -> Result<BTreeMap<String, String>> {
+    let mut aspects: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut add = |aspect: &str, value: String| aspects.entry(aspect.to_owned()).or_default().push(value);
+    add("type", response.kind.to_string());
+    for ia in &response.ias {
+        for lease in &ia.leases {
+            add("leases", lease.prefix.to_string());
+            add("lifetimes", format!("{}/{}", lease.preferred_secs, lease.valid_secs));
+            add("timers", format!("{}/{}", ia.t1, ia.t2));
+            for inner in &lease.options {
+                add("exclusion", format_option(inner));
             }
         }
-        for option in &self.options {
-            match option.code {
-                code::CLIENT_ID if find(request.sent, &option.data).is_some() => {
-                    lines.push("Client ID as sent".to_owned());
+    }
+    for Opt { code, data } in &response.options {
+        match (*code, data.as_slice()) {
+            (code::VENDOR_OPTS, [e0, e1, e2, e3, rest @ ..]) => {
+                let enterprise = u32::from_be_bytes([*e0, *e1, *e2, *e3]);
+                for inner in read_options(rest)? {
+                    add(&format!("option 17.{enterprise}.{}", inner.code), hexadecimal(&inner.data));
                 }
-                code::SERVER_ID if option.data == request.server_id => lines.push("own Server ID".to_owned()),
-                ia if is_ia(ia) => match read_ia(option) {
-                    Ok(ia) => lines.extend(ia.lines(option.code, request)),
-                    Err(error) => lines.push(format!("unreadable IA: {error:#}")),
-                },
-                _ => lines.push(format_option(option)),
             }
-        }
-        lines.sort();
-        lines
-    }
-
-    /// The parts of the response that depend on the configuration, by name. IAs without leases are omitted.
-    pub(super) fn aspects(&self) -> Result<BTreeMap<String, String>> {
-        let mut aspects: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut add = |aspect: &str, value: String| aspects.entry(aspect.to_owned()).or_default().push(value);
-        add("type", self.kind.to_string());
-        for option @ Opt { code, data } in &self.options {
-            match (*code, data.as_slice()) {
-                (code::IA_NA | code::IA_PD, _) => {
-                    let ia = read_ia(option)?;
-                    for lease in &ia.leases {
-                        add("leases", lease.prefix.to_string());
-                        add("lifetimes", format!("{}/{}", lease.preferred, lease.valid));
-                        add("timers", format!("{}/{}", ia.t1, ia.t2));
-                        for inner in lease.others.iter() {
-                            add("exclusion", format_option(inner));
-                        }
-                    }
-                }
-                (code::VENDOR_OPTS, [_, _, _, _, rest @ ..]) => {
-                    for inner in read_options(rest)? {
-                        add(
-                            &format!("option 17.{}.{}", u32_at(data, 0)?, inner.code),
-                            hexadecimal(&inner.data),
-                        );
-                    }
-                }
-                (code::CLIENT_FQDN, [flags, name @ ..]) => {
-                    add("name", format!("{flags} {}", name.escape_ascii()))
-                }
-                (code::STATUS_CODE, _) => {}
-                _ => add(&format!("option {code}"), hexadecimal(data)),
+            (code::CLIENT_FQDN, [flags, name @ ..]) => {
+                add("name", format!("{flags} {}", name.escape_ascii()))
             }
+            (code::STATUS_CODE, _) => {}
+            _ => add(&format!("option {code}"), hexadecimal(data)),
         }
-        for values in aspects.values_mut() {
-            values.sort();
-        }
-        Ok(aspects.into_iter().map(|(aspect, values)| (aspect, values.join(" "))).collect())
     }
-
-    /// The data of the first option with this code.
-    pub fn first(&self, code: u16) -> Option<&[u8]> {
-        self.options.iter().find(|option| option.code == code).map(|option| option.data.as_slice())
+    for values in aspects.values_mut() {
+        values.sort();
     }
+    Ok(aspects.into_iter().map(|(aspect, values)| (aspect, values.join(" "))).collect())
 }
 
-impl Ia {
-    fn lines(&self, ia_code: u16, request: &RequestContext<'_>) -> Vec<String> {
-        let name = format!("{} {}", name_of(ia_code), self.iaid);
-        let mut lines = vec![format!("{name}: T1 {}, T2 {}", self.t1, self.t2)];
-        for lease in &self.leases {
-            let pool = site::pool_of(lease.prefix);
-            let place = match pool {
-                Some(pool) => format!("lease of {pool}"),
-                None => format!("lease {} of no pool", lease.prefix),
-            };
-            let origin = if lists_lease(request.sent, lease.prefix) {
-                "as named"
-            } else if request.known.contains(&lease.prefix) {
-                "as before"
-            } else {
-                "new"
-            };
-            lines.push(format!("{name}: {place}, {origin}, {}/{} s", lease.preferred, lease.valid));
-            lines.extend(
-                lease.others.iter().map(|option| format!("{name}: in the lease: {}", format_option(option))),
-            );
-        }
-        lines.extend(self.others.iter().map(|option| format!("{name}: {}", format_option(option))));
-        lines
+fn ia_lines(ia: &Ia, request: &RequestContext<'_>) -> Vec<String> {
+    let name = format!("{} {}", name_of(ia.code), ia.iaid);
+    let mut lines = vec![format!("{name}: T1 {}, T2 {}", ia.t1, ia.t2)];
+    for lease in &ia.leases {
+        let pool = site::pool_of(lease.prefix);
+        let place = match pool {
+            Some(pool) => format!("lease of {pool}"),
+            None => format!("lease {} of no pool", lease.prefix),
+        };
+        let origin = if lists_lease(request.sent, lease.prefix) {
+            "as named"
+        } else if request.known.contains(&lease.prefix) {
+            "as before"
+        } else {
+            "new"
+        };
+        lines.push(format!("{name}: {place}, {origin}, {}/{} s", lease.preferred_secs, lease.valid_secs));
+        lines.extend(
+            lease.options.iter().map(|option| format!("{name}: in the lease: {}", format_option(option))),
+        );
     }
+    lines.extend(ia.options.iter().map(|option| format!("{name}: {}", format_option(option))));
+    lines
 }
 
 /// Whether a message lists a lease. Searches for the address bytes, preceded by the length for a prefix.
@@ -242,56 +131,6 @@ fn lists_lease(sent: &[u8], lease: Prefix) -> bool {
         128 => find(sent, &bytes).is_some(),
         length => find(sent, &[&[length][..], &bytes].concat()).is_some(),
     }
-}
-
-fn is_ia(code: u16) -> bool {
-    matches!(code, code::IA_NA | code::IA_PD)
-}
-
-fn read_options(mut bytes: &[u8]) -> Result<Vec<Opt>> {
-    let mut options = Vec::new();
-    while !bytes.is_empty() {
-        let (header, rest) = bytes.split_at_checked(4).context("an option header is truncated")?;
-        let word = u32_at(header, 0)?;
-        let length = usize::try_from(word & 0xffff)?;
-        let (data, rest) = rest.split_at_checked(length).context("an option runs past its container")?;
-        options.push(Opt { code: u16::try_from(word >> 16)?, data: data.to_vec() });
-        bytes = rest;
-    }
-    Ok(options)
-}
-
-fn read_ia(option: &Opt) -> Result<Ia> {
-    let (header, body) = option.data.split_at_checked(12).context("an IA is truncated")?;
-    let mut ia = Ia {
-        iaid: u32_at(header, 0)?,
-        t1: u32_at(header, 4)?,
-        t2: u32_at(header, 8)?,
-        leases: Vec::new(),
-        others: Vec::new(),
-    };
-    for inner in read_options(body)? {
-        let data = &inner.data;
-        match (option.code, inner.code) {
-            (code::IA_NA, code::IA_ADDR) => ia.leases.push(Lease {
-                prefix: Prefix::host(address_at(data, 0)?),
-                preferred: u32_at(data, 16)?,
-                valid: u32_at(data, 20)?,
-                others: read_options(data.get(24..).context("truncated")?)?,
-            }),
-            (code::IA_PD, code::IA_PREFIX) => ia.leases.push(Lease {
-                preferred: u32_at(data, 0)?,
-                valid: u32_at(data, 4)?,
-                prefix: Prefix { length: *data.get(8).context("truncated")?, address: address_at(data, 9)? },
-                others: read_options(data.get(25..).context("truncated")?)?,
-            }),
-            _ => ia.others.push(inner),
-        }
-    }
-    for lease in &ia.leases {
-        ensure!(lease.prefix.length <= 128, "a prefix length of {}", lease.prefix.length);
-    }
-    Ok(ia)
 }
 
 /// Formats a status by its code alone, well-known options as text and the rest as hex.
@@ -311,7 +150,7 @@ fn format_option(option: &Opt) -> String {
         }
         code::DOMAIN_LIST => format!("{name}: {}", domain_names(data)),
         code::INFO_REFRESH_TIME | code::SOL_MAX_RT | code::INF_MAX_RT if data.len() == 4 => {
-            format!("{name}: {}", u32_at(data, 0).unwrap_or_default())
+            format!("{name}: {}", u32::from_be_bytes([data[0], data[1], data[2], data[3]]))
         }
         _ if data.is_empty() => name,
         _ => format!("{name}: {}", hexadecimal(data)),
@@ -361,7 +200,7 @@ fn name_of(code: u16) -> String {
         code::SUBSCRIBER_ID => "Subscriber-Id",
         code::CLIENT_FQDN => "Client FQDN",
         code::RELAY_ID => "Relay-Id",
-        ERP_DOMAIN => "ERP domain",
+        code::ERP_DOMAIN => "ERP domain",
         code::SOL_MAX_RT => "SOL_MAX_RT",
         code::INF_MAX_RT => "INF_MAX_RT",
         code::RELAY_SOURCE_PORT => "Relay Source Port",
@@ -377,26 +216,15 @@ fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
     bytes.windows(wanted.len()).position(|window| window == wanted)
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> Result<u32> {
-    let octets = bytes.get(at..).and_then(|rest| rest.first_chunk::<4>()).context("a number is truncated")?;
-    Ok(u32::from_be_bytes(*octets))
-}
-
-fn address_at(bytes: &[u8], at: usize) -> Result<Ipv6Addr> {
-    let octets =
-        bytes.get(at..).and_then(|rest| rest.first_chunk::<16>()).context("an address is truncated")?;
-    Ok(Ipv6Addr::from(*octets))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::message::{Level, Message, cidr, ia_address, ia_data, option};
     use super::*;
+    use crate::dhcp::{Level, Message, cidr, ia_address, ia_data, option};
 
     fn lines(response: &[u8], sent: &[u8]) -> Vec<String> {
         let known = BTreeSet::from([cidr("2001:db8:1:0:1::8/128")]);
         let request = RequestContext { sent, transaction_id: 7, server_id: &[0, 2, 9], known: &known };
-        Response::parse(response).unwrap().lines(&request)
+        normal_form(&Parsed::from_server(response).unwrap(), &request)
     }
 
     #[test]
@@ -428,15 +256,15 @@ mod tests {
     #[test]
     fn defects_appear_in_the_normal_form() {
         let sent = Message::new(kind::SOLICIT, 7).option(code::CLIENT_ID, [0, 3, 1]);
-        let reply =
-            Message::new(kind::ADVERTISE, 8).option(code::SERVER_ID, [0, 2, 8]).option(code::IA_NA, [0; 11]);
+        let reply = Message::new(kind::ADVERTISE, 8).option(code::SERVER_ID, [0, 2, 8]);
         let lines = lines(reply.bytes(), sent.bytes());
         for fault in ["transaction id of another message", "no Client ID", "Server ID: 000208"] {
             assert!(lines.iter().any(|line| line == fault), "{fault}: {lines:?}");
         }
-        assert!(lines.iter().any(|line| line.starts_with("unreadable IA")), "{lines:?}");
-        assert!(Response::parse(&[7, 0, 0]).is_err());
-        assert!(Response::parse(&[7, 0, 0, 1, 0, 1, 0, 9, 1]).is_err());
+        let error = Parsed::from_server(reply.option(code::IA_NA, [0; 11]).bytes()).unwrap_err();
+        assert_eq!(error.to_string(), "unreadable IA");
+        assert!(Parsed::from_server(&[7, 0, 0]).is_err());
+        assert!(Parsed::from_server(&[7, 0, 0, 1, 0, 1, 0, 9, 1]).is_err());
     }
 
     #[test]
@@ -445,6 +273,7 @@ mod tests {
         let level = |hop, link: &str| Level::on(link).hop(hop).option(code::INTERFACE_ID, [hop]);
         let message =
             Message::relayed(&level(1, "::"), &Message::relayed(&level(0, "2001:db8:2::1"), &inner));
+        assert!(Parsed::from_server(message.bytes()).is_err());
         // The layout is the same as a Relay-reply's, except for the type.
         let mut bytes = message.bytes().to_vec();
         let second = find(&bytes[1..], &[kind::RELAY_FORWARD, 0]).unwrap() + 1;

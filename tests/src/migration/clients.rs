@@ -3,16 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::net::{Ipv6Addr, UdpSocket};
+use std::net::Ipv6Addr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
-use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend_core::codec::wire::msg;
-pub use leasehold_frontend_core::codec::wire::msg::{REBIND, RENEW};
 
 use crate::debian;
-use crate::netns::{Lab, Node, Side, wait_until};
+use crate::dhcp::{Level, Message, Relay, code, kind};
+use crate::netns::{Lab, Node, Prefix, Side};
 
 /// The DUID of `perfdhcp`'s first client. Later clients increment it.
 const FIRST: u128 = 0x0001_0001_0000_0001_000c_0102_0304;
@@ -27,7 +25,7 @@ const WINDOW: usize = 64;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ClientState {
     server: Vec<u8>,
-    leases: Vec<(u128, u8)>,
+    leases: Vec<Prefix>,
     dns_servers: Vec<u8>,
 }
 
@@ -61,29 +59,19 @@ fn duid(number: usize) -> Vec<u8> {
     (FIRST + number as u128).to_be_bytes()[2..].to_vec()
 }
 
-/// One option in wire form.
-#[must_use]
-pub fn option(code: u16, data: &[u8]) -> Vec<u8> {
-    [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap_or(0).to_be_bytes(), data].concat()
-}
-
-fn message(kind: u8, number: usize, state: &ClientState) -> Vec<u8> {
+fn message(kind: u8, number: usize, state: &ClientState) -> Result<Message> {
     // Clients added later use IAIDs with the top bit set, which PostgreSQL stores as negative numbers.
     let iaid = if number >> 23 == 0 { 1 } else { 0xfedc_ba98_u32 };
-    let ia = |code, inner: Vec<u8>| option(code, &[&iaid.to_be_bytes()[..], &[0; 8], &inner].concat());
-    let leases_of_kind =
-        |is_address: bool| state.leases.iter().filter(move |(_, length)| (*length == 128) == is_address);
-    let addresses =
-        leases_of_kind(true).flat_map(|(bits, _)| option(5, &[&bits.to_be_bytes()[..], &[0; 8]].concat()));
-    let prefixes = leases_of_kind(false)
-        .flat_map(|(bits, length)| option(26, &[&[0; 8][..], &[*length], &bits.to_be_bytes()].concat()));
-    let server = if matches!(kind, msg::REQUEST | RENEW) { option(2, &state.server) } else { Vec::new() };
-    let duid = option(1, &duid(number));
-    let head =
-        [&[kind], &number.to_be_bytes()[5..], &duid, &server, &option(8, &[0, 0]), &option(6, &[0, 23])]
-            .concat();
-    let name = if iaid == 1 { Vec::new() } else { option(39, b"\x01\x02pc") };
-    [head, name, ia(3, addresses.collect()), ia(25, prefixes.collect())].concat()
+    let mut message = Message::new(kind, number.try_into()?)
+        .identifiers(&duid(number), &state.server)
+        .option(code::ELAPSED_TIME, [0, 0])
+        .oro(&[code::DNS_SERVERS]);
+    if iaid != 1 {
+        message = message.option(code::CLIENT_FQDN, b"\x01\x02pc");
+    }
+    let (addresses, prefixes): (Vec<Prefix>, Vec<Prefix>) =
+        state.leases.iter().partition(|lease| lease.length == 128);
+    Ok(message.na(iaid, &addresses).pd(iaid, &prefixes))
 }
 
 /// Sends a message for each client, up to four times, and returns the contents of the responses.
@@ -92,37 +80,26 @@ fn exchange_all(
     kind: u8,
     clients: &BTreeMap<usize, ClientState>,
 ) -> Result<BTreeMap<usize, ClientState>> {
-    let (own, server) = (RELAY, (lab.near_address(Side::A), 547));
-    // A process that another test is spawning holds a copy of the previous socket until it calls exec.
-    let bind = || Ok(lab.inside(Node::Relay, || UdpSocket::bind((own, 547)))?.ok());
-    let socket = wait_until("port 547 to be free", Duration::from_secs(10), bind)?;
-    socket.set_read_timeout(Some(Duration::from_secs(2)))?;
-    let relay =
-        [&[msg::RELAY_FORWARD, 0][..], &own.octets(), &(0xfe80_u128 << 112 | 1).to_be_bytes()].concat();
-    let (mut answers, mut buffer, mut timeouts) = (BTreeMap::new(), [0; 2048], 0);
+    let relay = Relay::in_lab(lab, RELAY, &[Side::A])?;
+    let (mut answers, mut timeouts) = (BTreeMap::new(), 0);
     for _ in 0..4 {
         let left: Vec<_> = clients.iter().filter(|(number, _)| !answers.contains_key(*number)).collect();
         for chunk in left.chunks(WINDOW) {
             for (number, state) in chunk {
-                socket
-                    .send_to(&[&relay[..], &option(9, &message(kind, **number, state))].concat(), server)?;
+                relay.forward(&Level::new(RELAY, 1), &message(kind, **number, state)?)?;
             }
             while chunk.iter().any(|(number, _)| !answers.contains_key(*number)) {
-                let Ok(len) = socket.recv(&mut buffer) else {
+                let Some(answer) = relay.receive(Duration::from_secs(2))? else {
                     timeouts += 1;
                     break;
                 };
-                let answer = ServerMessage::decode(unwrap_relay_reply(&buffer[..len])?.payload)?;
-                let leases =
-                    answer.ias.iter().flat_map(|ia| ia.leases()).filter(|lease| lease.valid_secs > 0);
-                let mut leases: Vec<_> = leases.map(|lease| (lease.bits, lease.len_bits)).collect();
+                let mut leases = answer.assigned();
                 leases.sort_unstable();
-                let [server, dns_servers] =
-                    [2, 23].map(|code| answer.options.first(code).unwrap_or_default().to_vec());
-                let number =
-                    answer.transaction_id.0.iter().fold(0, |number, byte| number << 8 | usize::from(*byte));
+                let [server, dns_servers] = [code::SERVER_ID, code::DNS_SERVERS]
+                    .map(|code| answer.option(code).unwrap_or_default().to_vec());
+                let number = answer.transaction_id as usize;
                 // A slow server may still be answering `perfdhcp`.
-                if clients.contains_key(&number) && answer.client_id == Some(&duid(number)) {
+                if clients.contains_key(&number) && answer.option(code::CLIENT_ID) == Some(&duid(number)) {
                     answers.insert(number, ClientState { server, leases, dns_servers });
                 }
             }
@@ -161,10 +138,10 @@ impl Clients {
         let expected = 2 * (self.0.len() + numbers.len());
         let offers = exchange_all(
             lab,
-            msg::SOLICIT,
+            kind::SOLICIT,
             &numbers.map(|number| (number, ClientState::default())).collect(),
         )?;
-        self.0.append(&mut exchange_all(lab, msg::REQUEST, &offers)?);
+        self.0.append(&mut exchange_all(lab, kind::REQUEST, &offers)?);
         let leases: BTreeSet<_> = self.0.values().flat_map(|state| &state.leases).collect();
         ensure!(leases.len() == expected, "{} clients have {} different leases", self.0.len(), leases.len());
         Ok(())
@@ -179,14 +156,14 @@ impl Clients {
         let (started, answers) = (Instant::now(), exchange_all(lab, kind, &self.0)?);
         let mismatches: Vec<_> =
             self.0.iter().filter(|(number, state)| answers.get(number) != Some(state)).collect();
-        let (all, verb) = (self.0.len(), if kind == RENEW { "renew" } else { "rebind" });
+        let (all, verb) = (self.0.len(), if kind == kind::RENEW { "renew" } else { "rebind" });
         println!(
             "{} of {all} clients {verb} at {server} with the same leases and DUID, in {:.1?}",
             all - mismatches.len(),
             started.elapsed()
         );
         let first = mismatches.first().map(|(number, state)| {
-            format!("client {number} had {state:x?}, and got {:x?}", answers.get(number))
+            format!("client {number} had {state:?}, and got {:?}", answers.get(number))
         });
         first.map_or(Ok(()), |why| Err(anyhow!(why)))
     }

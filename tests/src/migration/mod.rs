@@ -14,9 +14,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use crate::cluster::binary;
+use crate::dhcp::kind::{REBIND, RENEW};
 use crate::interop::{Deployment, Setup};
 use crate::netns::{Lab, Node, Side, wait_until};
-use clients::{Clients, REBIND, RENEW};
+use clients::Clients;
 use old_server::OldServer;
 
 #[must_use]

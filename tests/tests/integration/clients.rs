@@ -1,19 +1,18 @@
 //! Relayed clients that act on request, and a check of every lease that they receive.
 
-use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::net::{Ipv6Addr, SocketAddrV6};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use leasehold_frontend_core::codec::encode::Writer;
-use leasehold_frontend_core::codec::relay::RelayHeader;
-use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_load::client::{Behaviour, Client, Phase};
 use leasehold_load::message::{ClientDuid, MESSAGE_LEN_MAX};
 use leasehold_load::oracle::Oracle;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use leasehold_tests::cluster::TIMEOUT;
+use leasehold_tests::dhcp::{Level, Message, Relay};
 
 const RUN: u32 = 1;
 /// The clients' clock runs fast, so that they retransmit sooner.
@@ -30,8 +29,7 @@ fn behaviour(link: u16) -> Behaviour {
 pub(crate) type Group = Range<usize>;
 
 pub(crate) struct Clients {
-    socket: UdpSocket,
-    servers: Vec<SocketAddrV6>,
+    relay: Relay,
     started: Instant,
     /// Each with the N of its link, 2001:db8:N::/64.
     all: Vec<(Client, u16)>,
@@ -41,10 +39,9 @@ pub(crate) struct Clients {
 
 impl Clients {
     pub(crate) fn new(servers: Vec<SocketAddrV6>) -> Self {
-        let socket = UdpSocket::bind("[::1]:0").unwrap();
-        socket.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
+        let relay = Relay::on_loopback(&servers).unwrap();
         let (all, oracle, duplicates) = Default::default();
-        Self { socket, servers, started: Instant::now(), all, oracle, duplicates }
+        Self { relay, started: Instant::now(), all, oracle, duplicates }
     }
 
     fn now(&self) -> LocalTime {
@@ -113,7 +110,7 @@ impl Clients {
     }
 
     fn send(&mut self) {
-        let (now, mut inner, mut outer) = (self.now(), Vec::new(), Vec::new());
+        let (now, mut inner) = (self.now(), Vec::new());
         for (number, (client, link)) in (0..).zip(&mut self.all) {
             if client
                 .poll(now, &behaviour(*link), &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))
@@ -129,25 +126,17 @@ impl Clients {
                 }
             }
             let link_address = Ipv6Addr::new(0x2001, 0xdb8, *link, 0, 0, 0, 0, 1);
-            let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(number + 1));
-            let mut out = Writer::new(&mut outer, MESSAGE_LEN_MAX);
-            out.relay_header(msg::RELAY_FORWARD, &RelayHeader { hop_count: 0, link_address, peer_address })
-                .unwrap();
-            out.option_u16(opt::RELAY_SOURCE_PORT, 0).unwrap();
-            out.option(opt::RELAY_MESSAGE, &inner).unwrap();
-            for server in &self.servers {
-                self.socket.send_to(&outer, server).unwrap();
-            }
+            self.relay.forward(&Level::new(link_address, number + 1), &Message::from_bytes(&inner)).unwrap();
         }
     }
 
     /// Returns false if nothing arrived.
     fn receive(&mut self) -> bool {
-        let (mut buffer, mut leases) = ([0; 1500], Vec::new());
-        let Ok(length) = self.socket.recv(&mut buffer) else { return false };
-        let message = ServerMessage::decode(unwrap_relay_reply(&buffer[..length]).unwrap().payload).unwrap();
+        let Some(response) = self.relay.receive(Duration::from_millis(20)).unwrap() else { return false };
+        let message = ServerMessage::decode(&response.bytes).unwrap();
         let (now, number) = (self.now(), ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap());
         let (client, link) = &mut self.all[number as usize];
+        let mut leases = Vec::new();
         client.handle(now, &behaviour(*link), &message, &mut leases);
         // A client never uses a second lease from the partner, which the store therefore releases.
         leases.retain(|lease| {

@@ -1,9 +1,9 @@
 //! A site without pools (stateless DHCPv6).
 
-use std::net::{SocketAddrV6, UdpSocket};
-use std::time::Duration;
+use std::net::SocketAddrV6;
 
 use leasehold_tests::cluster::{LINK_ADDRESS, lay_out, servers};
+use leasehold_tests::dhcp::{Level, Message, Relay, code, kind};
 
 use crate::doctor::{doctor, expect_healthy};
 use crate::site::{add_metrics, admin, check_contains, http_get, until};
@@ -12,17 +12,14 @@ const PREFIXES: &str = ", prefixes = ['2001:db8:1::/64']";
 
 /// Relays an Information-request for vendor options, and returns the response as text.
 fn inform(servers: &[SocketAddrV6]) -> String {
-    let request = b"\x0bxid\0\x01\0\x0a\0\x03\0\x01\x02\0\0\0\0\x01\0\x06\0\x02\0\x11";
-    let (address, source_port) = (LINK_ADDRESS.octets(), [0, 135, 0, 2, 0, 0]);
-    let message = [&[12, 0][..], &address, &address, &source_port, &[0, 9, 0, 24], request].concat();
-    let socket = UdpSocket::bind("[::1]:0").unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-    for server in servers {
-        socket.send_to(&message, server).unwrap();
+    let request = Message::new(kind::INFORMATION_REQUEST, 1)
+        .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, 1])
+        .oro(&[code::VENDOR_OPTS]);
+    let relay = Relay::on_loopback(servers).unwrap();
+    match relay.exchange(&Level::new(LINK_ADDRESS, 1), &request).unwrap() {
+        Some(response) => String::from_utf8_lossy(&response.bytes).into_owned(),
+        None => String::new(),
     }
-    let mut response = [0; 1500];
-    let len = socket.recv(&mut response).unwrap_or(0);
-    String::from_utf8_lossy(&response[..len]).into_owned()
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A generated client and its messages.
 
-use crate::differential::message::{Level, Message, code, codes_data, kind, option};
+use crate::dhcp::{Level, Message, code, codes_data, kind, option};
 use crate::netns::Prefix;
 
 /// The DUID that the generated `server-id` describes.

@@ -18,10 +18,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 
 use super::conversation::Sockets;
-use super::message::kind;
-use super::response::Response;
+use super::response;
 use super::{Release, TIMEOUT, kea, ours};
 use crate::cluster::binary;
+use crate::dhcp::{Parsed, kind};
 use crate::netns::{Lab, Prefix, Side};
 use client::Client;
 use reported::Difference;
@@ -157,11 +157,11 @@ impl Run {
         let [ours, kea] =
             self.sockets.each_ref().map(|to| to.request(&message, self.transaction_id, timeout));
         let responses = [ours?, kea?];
-        let leases = responses[0].as_ref().map(Response::all_leases).unwrap_or_default();
+        let leases = responses[0].as_ref().map(Parsed::listed).unwrap_or_default();
         let is_free_choice = listed.is_empty() && !leases.is_empty();
         let [ours, kea] = responses.map(|response| match response {
             Some(response) if is_free_choice => Ok(pools(&response, client)),
-            Some(response) => response.aspects(),
+            Some(response) => response::aspects(&response),
             None => Ok(BTreeMap::new()),
         });
         let (ours, kea) = (ours?, kea?);
@@ -190,12 +190,12 @@ impl Run {
 }
 
 /// The pools that a server chose without a hint. Kea's choice is predictable only for the first client.
-fn pools(response: &Response, client: &Client) -> BTreeMap<String, String> {
+fn pools(response: &Parsed, client: &Client) -> BTreeMap<String, String> {
     let pool = |lease: &Prefix| {
         let [_, _, subnet, delegated, _, _, addresses, _] = lease.address.segments();
         (lease.length, subnet, delegated >> 12 | addresses)
     };
     let pools: BTreeSet<_> =
-        if client.is_first { response.all_leases().iter().map(pool).collect() } else { BTreeSet::new() };
+        if client.is_first { response.listed().iter().map(pool).collect() } else { BTreeSet::new() };
     [("pools".to_owned(), format!("{pools:?}"))].into()
 }

@@ -4,8 +4,8 @@
 //! kind of difference that it describes.
 
 use super::client::Client;
+use crate::dhcp::kind;
 use crate::differential::Release;
-use crate::differential::message::kind;
 
 #[derive(Debug)]
 pub(super) struct Difference<'c> {

@@ -1,8 +1,8 @@
 //! Scripts for Confirm.
 
 use super::{FAR, NO_POOL, OFF_LINK, Script, script};
+use crate::dhcp::{cidr, code, kind};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{cidr, code, kind};
 
 const ON_LINK: &str = "2001:db8:1:0:1:0:e:20/128";
 

@@ -1,7 +1,7 @@
 //! Scripts for Decline.
 
 use super::{FAR, OFF_LINK, OTHER_SERVER, Script, script};
-use crate::differential::message::{cidr, code, kind};
+use crate::dhcp::{cidr, code, kind};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Decline of an address", |t| {

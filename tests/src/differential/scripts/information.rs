@@ -1,8 +1,8 @@
 //! Scripts for Information-request.
 
 use super::{FAR, OTHER_SERVER, Script, script};
+use crate::dhcp::{code, kind};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{code, kind};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Information-request without Client ID", |t| {

@@ -1,10 +1,10 @@
 //! Scripts for malformed and borderline client messages.
 
 use super::{OFF_LINK, Script, script};
-use crate::differential::conversation::{Conversation, Received};
-use crate::differential::message::{
+use crate::dhcp::{
     Message, cidr, code, codes_data, ia_address, ia_data, ia_prefix, kind, option, option_claiming,
 };
+use crate::differential::conversation::{Conversation, Received};
 
 /// A Solicit that is normal except for one option.
 fn solicit_with(t: &mut Conversation<'_>, code: u16, data: &[u8]) -> anyhow::Result<Received> {

@@ -1,8 +1,8 @@
 //! Scripts for malformed and borderline relay messages. The transport wraps each in one more, valid relay level.
 
 use super::{FAR, Script, script};
+use crate::dhcp::{Level, Message, code, kind, option, option_claiming};
 use crate::differential::conversation::{Conversation, Received};
-use crate::differential::message::{Level, Message, code, kind, option, option_claiming};
 
 /// Sends a malformed inner level inside a valid one.
 fn send_wrapped(t: &mut Conversation<'_>, inner: Message) -> anyhow::Result<Received> {

@@ -1,8 +1,8 @@
 //! Scripts for Rebind.
 
 use super::{FAR, FULL, NO_POOL, NO_PREFIX_POOL, OFF_LINK, OTHER_SERVER, Script, script};
+use crate::dhcp::{cidr, code, kind};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{cidr, code, kind};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Rebind of an address", |t| {

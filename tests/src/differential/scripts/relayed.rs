@@ -1,8 +1,8 @@
 //! Scripts for relays: link selection and the options returned at each level.
 
 use super::{FAR, PORT, Script, script};
+use crate::dhcp::{Level, code, codes_data, kind, option};
 use crate::differential::conversation::{Conversation, Received, Transport};
-use crate::differential::message::{ERP_DOMAIN, LEASEQUERY, Level, code, codes_data, kind, option};
 
 /// Asks for an address through relays, the innermost first.
 fn solicit(t: &mut Conversation<'_>, levels: &[Level]) -> anyhow::Result<Received> {
@@ -154,19 +154,19 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     // Relay-supplied options.
     script("Relay-supplied ERP domain, asked for", |t| {
-        let supplied = option(ERP_DOMAIN, b"\x07example\x03org\0");
+        let supplied = option(code::ERP_DOMAIN, b"\x07example\x03org\0");
         t.set_transport(Transport::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
-        t.send(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
+        t.send(t.solicit().na(1, &[]).oro(&[code::ERP_DOMAIN]))
     }),
     script("Relay-supplied ERP domain, not asked for", |t| {
-        let supplied = option(ERP_DOMAIN, b"\x07example\x03org\0");
+        let supplied = option(code::ERP_DOMAIN, b"\x07example\x03org\0");
         solicit(t, &[Level::on(FAR).option(code::RSOO, supplied)])
     }),
     script("Relay-supplied ERP domains at two levels", |t| {
-        let level = |link, name: &[u8]| Level::on(link).option(code::RSOO, option(ERP_DOMAIN, name));
+        let level = |link, name: &[u8]| Level::on(link).option(code::RSOO, option(code::ERP_DOMAIN, name));
         let levels = vec![level(FAR, b"\x05inner\0"), level("::", b"\x05outer\0").hop(1)];
         t.set_transport(Transport::Relays(levels));
-        t.send(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
+        t.send(t.solicit().na(1, &[]).oro(&[code::ERP_DOMAIN]))
     }),
     script("Relay-supplied option that a relay may not supply", |t| {
         let supplied = option(22, [0x20; 16]);
@@ -197,6 +197,6 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("A Leasequery inside a Relay-forward", |t| {
         t.via_relay(FAR);
-        t.send(t.to_all(LEASEQUERY))
+        t.send(t.to_all(kind::LEASEQUERY))
     }),
 ];

@@ -1,8 +1,8 @@
 //! Scripts for Release.
 
 use super::{FAR, OFF_LINK, OTHER_SERVER, Script, script};
+use crate::dhcp::{cidr, code, kind};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{cidr, code, kind};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Release of an address", |t| {

@@ -1,8 +1,8 @@
 //! Scripts for Request.
 
 use super::{FAR, FULL, NO_POOL, NO_PREFIX_POOL, OFF_LINK, OTHER_SERVER, PORT, Script, script};
+use crate::dhcp::{cidr, code, ia_address, ia_data, kind};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{cidr, code, ia_address, ia_data, kind};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Request for what was offered", |t| {

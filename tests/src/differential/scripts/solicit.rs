@@ -1,8 +1,8 @@
 //! Scripts for Solicit: what is offered and which hints are honoured.
 
 use super::{FAR, FULL, NO_POOL, NO_PREFIX_POOL, OFF_LINK, OTHER_SERVER, PORT, Script, script};
+use crate::dhcp::{cidr, code, ia_address, ia_data, kind, option};
 use crate::differential::conversation::Transport;
-use crate::differential::message::{cidr, code, ia_address, ia_data, kind, option};
 
 pub(super) const SCRIPTS: &[Script] = &[
     script("Solicit for an address", |t| t.send(t.solicit().na(1, &[]))),

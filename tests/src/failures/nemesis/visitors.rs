@@ -1,7 +1,7 @@
 //! Visitors are relayed clients that stay for a few seconds, then release their address, decline it or disappear.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -10,9 +10,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use leasehold_frontend::io::clock::now;
 use leasehold_frontend_core::codec::encode::Writer;
-use leasehold_frontend_core::codec::relay::RelayHeader;
-use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend_core::codec::wire::{SERVER_PORT, msg, opt};
+use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_load::client::{Behaviour, Client, Phase, ResponseOutcome};
 use leasehold_load::message::{ClientDuid, MESSAGE_LEN_MAX};
 use leasehold_load::validation::Fault;
@@ -22,7 +20,8 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::network::is_reservable;
-use crate::netns::{Lab, Node, Side};
+use crate::dhcp::{Level, Message, Relay, kind};
+use crate::netns::{Lab, Side};
 
 /// Embedded in their DUIDs to distinguish them from other generated clients.
 const RUN: u32 = 3;
@@ -46,20 +45,16 @@ pub(super) struct Visitors {
 
 impl Visitors {
     pub(super) fn start(lab: &Lab, seed: u64) -> Result<Self> {
-        let socket = lab.inside(Node::Relay, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, SERVER_PORT)))??;
-        socket.set_read_timeout(Some(Duration::from_millis(20)))?;
-        let mut relay = Relay {
-            socket,
-            servers: [Side::A, Side::B]
-                .map(|side| SocketAddrV6::new(lab.near_address(side), SERVER_PORT, 0, 0)),
+        let mut link = Link {
+            relay: Relay::in_lab(lab, Ipv6Addr::UNSPECIFIED, &[Side::A, Side::B])?,
             link_address: lab.relay_link_address(),
             visits: BTreeMap::new(),
             skipped: Arc::default(),
         };
-        let skipped = Arc::clone(&relay.skipped);
+        let skipped = Arc::clone(&link.skipped);
         let stopping = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&stopping);
-        Ok(Self { stopping, skipped, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
+        Ok(Self { stopping, skipped, thread: Some(std::thread::spawn(move || link.run(seed, &seen))) })
     }
 
     /// The number of Renews since the last call whose Reply had another lease and omitted the renewed one.
@@ -88,15 +83,14 @@ struct Visit {
     last_message: Option<u8>,
 }
 
-struct Relay {
-    socket: UdpSocket,
-    servers: [SocketAddrV6; 2],
+struct Link {
+    relay: Relay,
     link_address: Ipv6Addr,
     visits: BTreeMap<u32, Visit>,
     skipped: Arc<AtomicU64>,
 }
 
-impl Relay {
+impl Link {
     fn run(&mut self, seed: u64, stopping: &AtomicBool) -> Result<()> {
         let mut rng = SmallRng::seed_from_u64(seed);
         let (mut number, mut next_at) = (0, now());
@@ -108,8 +102,8 @@ impl Relay {
                 let until = now() + Duration::from_millis(rng.random_range(100..6000));
                 let last_message = match rng.random_range(0..8) {
                     0 => None,
-                    1 => Some(msg::DECLINE),
-                    _ => Some(msg::RELEASE),
+                    1 => Some(kind::DECLINE),
+                    _ => Some(kind::RELEASE),
                 };
                 self.visits.insert(number, Visit { client, until, last_message });
             }
@@ -121,31 +115,22 @@ impl Relay {
     }
 
     fn send(&mut self) -> Result<()> {
-        let (mut inner, mut outer) = (Vec::new(), Vec::new());
+        let mut inner = Vec::new();
         for (number, visit) in &mut self.visits {
             visit.client.poll(now(), &BEHAVIOUR, &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))?;
             let Some(kind) = inner.first_mut() else { continue };
             // A Decline differs from a Release only in its type.
-            if let (msg::RELEASE, Some(last)) = (*kind, visit.last_message) {
+            if let (kind::RELEASE, Some(last)) = (*kind, visit.last_message) {
                 *kind = last;
             }
-            let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(*number + 1));
-            let header = RelayHeader { hop_count: 0, link_address: self.link_address, peer_address };
-            let mut out = Writer::new(&mut outer, MESSAGE_LEN_MAX);
-            out.relay_header(msg::RELAY_FORWARD, &header)?;
-            out.option(opt::RELAY_MESSAGE, &inner)?;
-            for server in self.servers {
-                self.socket.send_to(&outer, server)?;
-            }
+            self.relay.forward(&Level::new(self.link_address, *number + 1), &Message::from_bytes(&inner))?;
         }
         Ok(())
     }
 
     fn receive(&mut self) -> Result<()> {
-        let mut buffer = [0; 1500];
-        let Ok(length) = self.socket.recv(&mut buffer) else { return Ok(()) };
-        let answer =
-            unwrap_relay_reply(&buffer[..length]).and_then(|reply| ServerMessage::decode(reply.payload));
+        let Some(response) = self.relay.receive(Duration::from_millis(20))? else { return Ok(()) };
+        let answer = ServerMessage::decode(&response.bytes);
         let answer = answer.map_err(|why| anyhow!("a visitor cannot read its answer: {why:?}"))?;
         let number = answer.client_id.and_then(|duid| ClientDuid::client_of(RUN, duid));
         if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))

@@ -1,15 +1,12 @@
 //! Hook settings, and what a program receives and may access.
 
 use std::fs;
-use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::clients::message::kind;
 use leasehold_tests::cluster::{LINK_ADDRESS, NETWORK, TIMEOUT, binary, lay_out, servers};
-use leasehold_tests::differential::message::{Level, Message, cidr};
+use leasehold_tests::dhcp::{Level, Message, Relay, cidr, code, kind};
 use serde_json::Value;
 
 use crate::site::{admin_json, append_config, check_contains, until};
@@ -34,21 +31,12 @@ const UNRULY: &str = r#"
 seq 20000; seq 20000 >&2; echo "private detail" >&2; exit 65"#;
 
 /// Relays a message until it is answered, and returns the server's DUID.
-fn exchange(cluster: &mut LocalCluster, relay: &Level, message: Message) -> Vec<u8> {
-    let message = Message::relayed(relay, &message.option(1, [0, 3, 0, 1, 2, 0, 0, 0, 0, 0xab]));
-    let socket = UdpSocket::bind("[::1]:0").unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-    let answered = cluster.wait_until("a response", TIMEOUT, |cluster| {
-        socket.send_to(message.bytes(), servers(cluster)[0]).unwrap();
-        let mut response = [0; 1500];
-        Ok(socket.recv(&mut response).ok().map(|_| option(&option(&response[34..], 9)[4..], 2).to_vec()))
-    });
-    answered.unwrap()
-}
-
-fn option(options: &[u8], code: u8) -> &[u8] {
-    let (data, rest) = options[4..].split_at(u16::from_be_bytes([options[2], options[3]]).into());
-    if options[..2] == [0, code] { data } else { option(rest, code) }
+fn exchange(cluster: &mut LocalCluster, level: &Level, message: Message) -> Vec<u8> {
+    let message = message.option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, 0xab]);
+    let relay = Relay::on_loopback(&servers(cluster)).unwrap();
+    let response =
+        cluster.wait_until("a response", TIMEOUT, |_| Ok(relay.exchange(level, &message).unwrap()));
+    response.unwrap().server_id().unwrap().to_vec()
 }
 
 #[test]
@@ -83,7 +71,6 @@ fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
 
     let hostile = format!(r#"'"; $(touch '{0}/ran') `touch '{0}/ran'` \ <script>=1+1"#, out.display());
     let relay = Level::on(&LINK_ADDRESS.to_string())
-        .option(135, [0, 0])
         .option(18, &hostile)
         .option(37, b"\0\0\0\x09() { :; }; touch ran")
         .option(38, b"\0\nA=\x1b\xff");

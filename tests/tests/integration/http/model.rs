@@ -1,10 +1,9 @@
 //! Each resource looks the same wherever it is read, and says what an operator needs to know.
 
-use std::net::UdpSocket;
 use std::time::Duration;
 
 use leasehold_tests::cluster::{NETWORK, TIMEOUT, servers};
-use leasehold_tests::differential::message::{Level, Message, kind};
+use leasehold_tests::dhcp::{Level, Message, Relay, kind};
 use leasehold_tests::netns::wait_until;
 use serde_json::{Value, json};
 
@@ -18,10 +17,9 @@ const HISTORY: &str = "[history]\nkeep = '1d'";
 /// Sends a message from a client whose MAC address only its relay knows.
 fn send(site: &Site, link_address: &str, message: Message) {
     let message = message.option(1, [0, 2, 0, 0, 0, 9, 7]).option(8, [0, 0]);
-    let relay = Level::on(link_address).option(135, [0, 0]).option(18, "port-7");
-    let relay = relay.option(79, [0, 1, 0x52, 0x54, 0, 0, 0, 7]);
-    let socket = UdpSocket::bind("[::1]:0").unwrap();
-    socket.send_to(Message::relayed(&relay, &message).bytes(), servers(&site.cluster)[0]).unwrap();
+    let level = Level::on(link_address).option(18, "port-7");
+    let level = level.option(79, [0, 1, 0x52, 0x54, 0, 0, 0, 7]);
+    Relay::on_loopback(&servers(&site.cluster)[..1]).unwrap().forward(&level, &message).unwrap();
 }
 
 pub(super) fn solicit(site: &Site, link_address: &str) {

@@ -1,10 +1,9 @@
 //! Hosts, leases and search over HTTP, through a follower.
 
-use std::net::UdpSocket;
 use std::time::Duration;
 
 use leasehold_tests::cluster::{NETWORK, TIMEOUT, servers};
-use leasehold_tests::differential::message::{Level, Message, kind};
+use leasehold_tests::dhcp::{Level, Message, Relay, kind};
 use leasehold_tests::netns::wait_until;
 use serde_json::{Value, json};
 
@@ -45,10 +44,10 @@ fn column(site: &Site, api: &Client, path: &str, key: &str) -> Vec<String> {
 fn lease(site: &Site, api: &Client, number: u8) -> [String; 2] {
     let solicit = Message::new(kind::SOLICIT, number.into()).option(1, [0, 3, 0, 1, 2, 0, 0, 0, 0, number]);
     let solicit = solicit.option(8, [0, 0]).option(14, []).option(39, b"\0\x07=1+1;@a").na(1, &[]).pd(1, &[]);
-    let relay = Level::on("2001:db8:1::1").option(135, [0, 0]).option(18, FORMULA).option(38, "\r\n=1");
-    let socket = UdpSocket::bind("[::1]:0").unwrap();
+    let level = Level::on("2001:db8:1::1").option(18, FORMULA).option(38, "\r\n=1");
+    let relay = Relay::on_loopback(&servers(&site.cluster)[..1]).unwrap();
     let leased = || {
-        socket.send_to(Message::relayed(&relay, &solicit).bytes(), servers(&site.cluster)[0])?;
+        relay.forward(&level, &solicit)?;
         std::thread::sleep(Duration::from_millis(20));
         let found =
             column(site, api, &format!("/v1/leases?state=active&mac=0200.0000.00{number:02x}"), "address");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, TIMEOUT, binary};
-use leasehold_tests::differential::message::kind::{RENEW, REQUEST, SOLICIT};
+use leasehold_tests::dhcp::kind::{RENEW, REQUEST, SOLICIT};
 use serde_json::json;
 
 use super::router::{Router, apply};

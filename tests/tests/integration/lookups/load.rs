@@ -1,7 +1,6 @@
 //! Many new subscribers at once, during failures and a flood. The outside system takes 20 ms.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,11 +9,10 @@ use leasehold_load::{Avalanche, Outcome, Plan, Run};
 use leasehold_tests::cluster::{
     LINK_ADDRESS, TIMEOUT, active_leases, expect_all_committed, expect_clean, renewal_plan, servers,
 };
-use leasehold_tests::differential::message::{Message, code, kind};
+use leasehold_tests::dhcp::{Level, Message, Relay, code, kind};
 
 use super::freeradius::{FreeRadius, settings};
 use super::http::{network, switch_to};
-use super::router::relayed;
 use super::system::System;
 use crate::http::site::Site;
 use crate::site::{STORES, admin_json, append_config};
@@ -169,16 +167,15 @@ fn on_demand_hundred_thousand_new_subscribers() {
 #[ignore = "on demand: make bench-lookups"]
 fn on_demand_flood_of_invented_duids() {
     let provider = Provider::start("answers_limit = 50000", false);
-    let (cluster, socket) = (&provider.site.cluster, UdpSocket::bind("[::1]:0").unwrap());
+    let cluster = &provider.site.cluster;
+    let (relay, level) = (Relay::on_loopback(&servers(cluster)).unwrap(), Level::on("2001:db8:1::1"));
     for (round, accepts_all) in [false, false, false, true, true, true].into_iter().enumerate() {
         provider.system.state().accepts_all = accepts_all;
         let start = Instant::now();
         for number in 0..400_000_u32 {
             let duid = [&[0, 2][..], &round.to_be_bytes(), &number.to_be_bytes()].concat();
             let solicit = Message::new(kind::SOLICIT, number).option(code::CLIENT_ID, duid).pd(1, &[]);
-            for server in servers(cluster) {
-                socket.send_to(relayed(&solicit, None).bytes(), server).unwrap();
-            }
+            relay.forward(&level, &solicit).unwrap();
             if number % 100 == 0 {
                 std::thread::sleep((Duration::from_micros(50) * number).saturating_sub(start.elapsed()));
             }

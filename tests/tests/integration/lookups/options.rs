@@ -1,8 +1,8 @@
 //! Computed options.
 
 use leasehold_tests::cluster::{NETWORK, lay_out};
-use leasehold_tests::differential::message::kind::SOLICIT;
-use leasehold_tests::differential::message::option;
+use leasehold_tests::dhcp::kind::SOLICIT;
+use leasehold_tests::dhcp::option;
 
 use super::router::{Router, apply};
 use crate::site::{add_metrics, admin_json, check_contains, http_get, until};

@@ -1,6 +1,6 @@
 //! Lookups and accounting with FreeRADIUS.
 
-use leasehold_tests::differential::message::kind::{RELEASE, RENEW};
+use leasehold_tests::dhcp::kind::{RELEASE, RENEW};
 
 use super::freeradius::{FreeRadius, settings};
 use super::http::{network, switch_to};

@@ -1,18 +1,12 @@
 //! A relayed client that asks for an address and a prefix.
 
-use std::net::UdpSocket;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::clients::message::Message as Parsed;
 use leasehold_tests::cluster::{TIMEOUT, servers};
-use leasehold_tests::differential::message::{Level, Message, code, kind};
-use leasehold_tests::differential::response::Response;
+use leasehold_tests::dhcp::{Level, Message, Parsed, Relay, code, kind};
 
 use crate::site::admin;
-
-const RELAY_SOURCE_PORT: u16 = 135;
 
 static TRANSACTIONS: AtomicU32 = AtomicU32::new(1);
 
@@ -24,14 +18,6 @@ pub(super) fn apply(cluster: &LocalCluster, network: &str) -> Result<(), String>
     if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stderr).unwrap()) }
 }
 
-pub(super) fn relayed(message: &Message, line: Option<&str>) -> Message {
-    let mut level = Level::on("2001:db8:1::1").option(RELAY_SOURCE_PORT, [0, 0]);
-    if let Some(line) = line {
-        level = level.option(code::INTERFACE_ID, line);
-    }
-    Message::relayed(&level, message)
-}
-
 #[derive(Default)]
 pub(super) struct Router {
     /// The last byte of its MAC address, which its DUID contains.
@@ -39,7 +25,7 @@ pub(super) struct Router {
     pub(super) line: Option<&'static str>,
     pub(super) extra_options: Vec<u8>,
     /// The last Advertise or Reply.
-    last: Option<Response>,
+    last: Option<Parsed>,
     pub(super) valid_secs: u32,
 }
 
@@ -65,11 +51,11 @@ impl Router {
     }
 
     fn leases(&self, ia: u16) -> String {
-        self.last.iter().flat_map(|last| last.leases(ia, 1)).map(|lease| lease.to_string()).collect()
+        self.last.iter().flat_map(|last| last.assigned_to(ia, 1)).map(|lease| lease.to_string()).collect()
     }
 
     pub(super) fn option(&self, code: u16) -> Option<&[u8]> {
-        self.last.as_ref()?.first(code)
+        self.last.as_ref()?.option(code)
     }
 
     /// Sends one message to every frontend. Returns whether it was answered within a second.
@@ -79,21 +65,19 @@ impl Router {
             .oro(&[17, 23, 24, 41, 59, 65000])
             .raw(&self.extra_options);
         let last = if kind == kind::SOLICIT { None } else { self.last.as_ref() };
-        if let Some(server) = last.and_then(Response::server_id) {
+        if let Some(server) = last.and_then(Parsed::server_id) {
             message = message.option(code::SERVER_ID, server);
         }
-        let held = |ia| last.map(|last| last.leases(ia, 1)).unwrap_or_default();
-        let message = relayed(&message.na(1, &held(code::IA_NA)).pd(1, &held(code::IA_PD)), self.line);
-        let socket = UdpSocket::bind("[::1]:0").unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-        for server in servers(cluster) {
-            socket.send_to(message.bytes(), server).unwrap();
+        let held = |ia| last.map(|last| last.assigned_to(ia, 1)).unwrap_or_default();
+        let message = message.na(1, &held(code::IA_NA)).pd(1, &held(code::IA_PD));
+        let mut level = Level::on("2001:db8:1::1");
+        if let Some(line) = self.line {
+            level = level.option(code::INTERFACE_ID, line);
         }
-        let mut buffer = [0; 1500];
-        let Ok(len) = socket.recv(&mut buffer) else { return false };
-        let leases = Parsed::parse(&buffer[..len]).unwrap().leases;
-        self.valid_secs = leases.iter().map(|lease| lease.valid_secs).max().unwrap_or(0);
-        self.last = Some(Response::parse(&buffer[..len]).unwrap());
+        let relay = Relay::on_loopback(&servers(cluster)).unwrap();
+        let Some(response) = relay.exchange(&level, &message).unwrap() else { return false };
+        self.valid_secs = response.leases().map(|lease| lease.valid_secs).max().unwrap_or(0);
+        self.last = Some(response);
         true
     }
 

@@ -1,12 +1,11 @@
 //! Directly attached clients: MAC addresses from the neighbour table, and interface patterns.
 
-use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::net::{SocketAddrV6, UdpSocket};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use leasehold_frontend_core::codec::reply::ServerMessage;
+use anyhow::{Context as _, Result, ensure};
+use leasehold_tests::dhcp::{Message, Parsed, code, kind};
 use leasehold_tests::interop::{Deployment, ExtraConfig, Setup};
-use leasehold_tests::migration::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,18 +50,21 @@ impl Client {
     /// Sends a Solicit with Rapid Commit.
     fn solicit(&self) -> Result<()> {
         let duid = [&[0, 4][..], &[self.number; 16]].concat();
-        let message =
-            [vec![1, 0, 0, 1], option(1, &duid), option(8, &[0; 2]), option(14, &[]), option(3, &[0; 12])];
-        Ok(self.socket.send_to(&message.concat(), self.servers).map(drop)?)
+        let message = Message::new(kind::SOLICIT, 1)
+            .option(code::CLIENT_ID, duid)
+            .option(code::ELAPSED_TIME, [0, 0])
+            .option(code::RAPID_COMMIT, [])
+            .na(0, &[]);
+        Ok(self.socket.send_to(message.bytes(), self.servers).map(drop)?)
     }
 
     fn receive(&self, timeout: Duration) -> Result<String> {
         let mut buffer = [0; 2048];
         self.socket.set_read_timeout(Some(timeout))?;
         let len = self.socket.recv(&mut buffer)?;
-        let response = ServerMessage::decode(&buffer[..len])?;
-        let lease = response.ias.iter().flat_map(|ia| ia.leases()).next().context("no address")?;
-        Ok(Ipv6Addr::from(lease.bits).to_string())
+        let response = Parsed::from_server(&buffer[..len])?;
+        ensure!(response.levels.is_empty() && matches!(response.kind, kind::ADVERTISE | kind::REPLY));
+        Ok(response.listed().first().context("no address")?.address.to_string())
     }
 
     /// The address in the first response.

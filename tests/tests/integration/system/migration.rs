@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use leasehold_tests::cluster::binary;
-use leasehold_tests::migration::clients::{self, Clients, REBIND, RENEW};
+use leasehold_tests::dhcp::kind::{REBIND, RENEW};
+use leasehold_tests::migration::clients::{self, Clients};
 use leasehold_tests::migration::old_server::{OldServer, stop};
 use leasehold_tests::migration::{client_count, leasehold, migrate, round_trip};
 use leasehold_tests::netns::{Lab, Node, Side, in_lab};

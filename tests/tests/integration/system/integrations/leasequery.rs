@@ -6,8 +6,8 @@ use std::net::{Ipv6Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use leasehold_tests::dhcp::{Message, Opt, Parsed, code, kind, option, read_lease, read_options};
 use leasehold_tests::interop::{Deployment, ExtraConfig};
-use leasehold_tests::migration::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
 use super::clients::Clients;
@@ -75,16 +75,9 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
         let (cluster, mut clients) = (cluster(lab, leasequery_config(""))?, Clients::new(lab)?);
         clients.add(0..3000)?;
         wait_for_store(&cluster, 3000)?;
-        let query =
-            option(44, &[&[4][..], &lab.relay_link_address().octets(), &option(6, &[0, 47])].concat());
-        let message = option(0, &[vec![14, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), query].concat());
-        let server = (lab.near_address(Side::A), 547);
-        let send_queries = |times| {
-            let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
-            stream.set_read_timeout(Some(TIMEOUT))?;
-            stream.write_all(&message[2..].repeat(times))?;
-            anyhow::Ok(stream)
-        };
+        let query = [&[4][..], &lab.relay_link_address().octets(), &option(code::ORO, [0, 47])].concat();
+        let message = new_query(kind::LEASEQUERY).option(code::LQ_QUERY, query);
+        let send_queries = |times| send_over_tcp(lab, Side::A, &message, times);
         let stalled = (0..8).map(|_| send_queries(20)).collect::<Result<Vec<_>>>()?;
         // The buffers are full once each has received data and none has grown for a second.
         let (mut buffer, mut seen, mut since) = (vec![0; 1 << 24], Vec::new(), Instant::now());
@@ -115,28 +108,22 @@ fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> 
             &network.replace(prefixes, &format!("{prefixes}\nselect = [{{ remote_id = '9:port1' }}]")),
         )?;
         let link_address: Ipv6Addr = "2001:db8:fe::1".parse()?;
-        let ask = |kind| {
-            let query = option(44, &[&[4][..], &link_address.octets()].concat());
-            let message = [vec![kind, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), query].concat();
-            let server = (lab.near_address(Side::A), 547);
-            let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
-            stream.set_read_timeout(Some(TIMEOUT))?;
-            stream.write_all(&option(0, &message)[2..])?;
-            anyhow::Ok(stream)
-        };
+        let query = [&[4][..], &link_address.octets()].concat();
+        let ask = |kind| send_over_tcp(lab, Side::A, &new_query(kind).option(code::LQ_QUERY, &query), 1);
         let next = |stream: &mut TcpStream| {
             let mut requestor = Requestor::default();
             requestor.read(stream).map(|()| requestor.received.into_keys().collect::<Vec<_>>())
         };
-        assert!(next(&mut ask(14)?).unwrap_err().to_string().contains("no such link"));
-        let mut active = ask(22)?;
+        assert!(next(&mut ask(kind::LEASEQUERY)?).unwrap_err().to_string().contains("no such link"));
+        let mut active = ask(kind::ACTIVE_LEASEQUERY)?;
         assert_eq!(next(&mut active)?, []);
         let mut clients = Clients::new(lab)?;
-        (clients.link_address, clients.sides) = (link_address, vec![Side::A]);
+        clients.link_address = link_address;
+        clients.relay_to(&[Side::A]);
         clients.add(1..2)?;
         let [address, prefix] = [clients.all[&1].address, clients.all[&1].prefix].map(Option::unwrap);
         assert_eq!(next(&mut active)?, [(address, false), (prefix, false)]);
-        assert_eq!(next(&mut ask(14)?)?, [(address, false), (prefix, false)]);
+        assert_eq!(next(&mut ask(kind::LEASEQUERY)?)?, [(address, false), (prefix, false)]);
         clients.all.get_mut(&1).unwrap().prefix = None;
         clients.release(1..2)?;
         assert_eq!(next(&mut active)?, [(address, true), (prefix, false)]);
@@ -144,13 +131,17 @@ fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> 
     })
 }
 
-fn options(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
-    std::iter::from_fn(move || {
-        let ([a, b, c, d], after) = rest.split_first_chunk()?;
-        let data;
-        (data, rest) = after.split_at(u16::from_be_bytes([*c, *d]).into());
-        Some((u16::from_be_bytes([*a, *b]), data))
-    })
+fn new_query(kind: u8) -> Message {
+    Message::new(kind, 1).option(code::CLIENT_ID, b"\0\x03\0\x01asking")
+}
+
+fn send_over_tcp(lab: &Lab, side: Side, message: &Message, times: usize) -> Result<TcpStream> {
+    let server = (lab.near_address(side), 547);
+    let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    let length = u16::try_from(message.bytes().len())?;
+    stream.write_all(&[&length.to_be_bytes(), message.bytes()].concat().repeat(times))?;
+    Ok(stream)
 }
 
 /// A requestor that resumes from its last base time.
@@ -163,13 +154,11 @@ struct Requestor {
 
 impl Requestor {
     fn connect(&mut self, lab: &Lab, side: Side) -> Result<TcpStream> {
-        let server = (lab.near_address(side), 547);
-        let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        let start = self.base_time.as_ref().map(|time| option(101, time)).unwrap_or_default();
-        let message =
-            [vec![22, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), option(6, &[0, 100]), start].concat();
-        stream.write_all(&option(0, &message)[2..])?;
+        let mut message = new_query(kind::ACTIVE_LEASEQUERY).oro(&[code::LQ_BASE_TIME]);
+        if let Some(time) = &self.base_time {
+            message = message.option(code::LQ_START_TIME, time);
+        }
+        let mut stream = send_over_tcp(lab, side, &message, 1)?;
         self.read(&mut stream).map(|()| stream)
     }
 
@@ -178,31 +167,25 @@ impl Requestor {
         stream.read_exact(&mut len)?;
         let mut message = vec![0; u16::from_be_bytes(len).into()];
         stream.read_exact(&mut message)?;
-        for (code, data) in options(&message[4..]) {
+        for Opt { code, data } in Parsed::from_server(&message)?.options {
             match code {
-                13 => ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(data)),
-                45 => {
-                    for (code, lease) in options(data) {
-                        self.count(code, lease);
-                    }
-                }
-                100 => self.base_time = Some(data.to_vec()),
+                code::STATUS_CODE => ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(&data)),
+                code::CLIENT_DATA => self.count(&data)?,
+                code::LQ_BASE_TIME => self.base_time = Some(data),
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn count(&mut self, code: u16, lease: &[u8]) {
-        let (address, valid) = match code {
-            5 => (&lease[..16], &lease[20..24]),
-            26 => (&lease[9..25], &lease[4..8]),
-            _ => return,
-        };
-        *self
-            .received
-            .entry((<[u8; 16]>::try_from(address).unwrap().into(), valid == [0; 4]))
-            .or_default() += 1;
+    fn count(&mut self, client_data: &[u8]) -> Result<()> {
+        for option in read_options(client_data)? {
+            if matches!(option.code, code::IA_ADDR | code::IA_PREFIX) {
+                let lease = read_lease(&option)?;
+                *self.received.entry((lease.prefix.address, lease.valid_secs == 0)).or_default() += 1;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -215,7 +198,7 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
         let (mut requestor, mut expected) = (Requestor::default(), BTreeMap::new());
         let mut change = |cluster: &Deployment<'_>, first: u16, serving| {
             // A partner that takes over would answer these messages again and cause extra changes.
-            clients.sides = vec![serving];
+            clients.relay_to(&[serving]);
             clients.add(first..first + 40)?;
             wait_for_store(cluster, clients.all.len())?;
             for (number, client) in clients.all.range(first..) {

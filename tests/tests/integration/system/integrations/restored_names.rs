@@ -24,7 +24,7 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
     let mut dns = DnsServer::start_with(lab, program, FOREIGN)?;
     let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
     // On a busy machine, both partners would otherwise assign an address to some clients.
-    clients.sides = vec![Side::A];
+    clients.relay_to(&[Side::A]);
     clients.add(0..10)?;
     wait_for_records(&dns, &clients, program)?;
     disaster.prepare(&mut cluster)?;
@@ -80,7 +80,7 @@ fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
         config.network =
             config.network.replace("[names]", "[names]\nconflict_resolution = \"no-check-with-dhcid\"");
         let (mut cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
-        clients.sides = vec![Side::A];
+        clients.relay_to(&[Side::A]);
         clients.add(0..3)?;
         wait_for_records(&dns, &clients, "named")?;
         Disaster::StaleBackup.prepare(&mut cluster)?;

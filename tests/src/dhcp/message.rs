@@ -1,17 +1,11 @@
 //! A byte-level builder for valid and malformed messages (RFC 9915 §8, §9, §21).
 //!
-//! It writes exactly the bytes requested. From the frontend's codec, which is under test, it uses only constants.
+//! It writes exactly the bytes requested.
 
 use std::net::Ipv6Addr;
 
+use super::{code, kind};
 use crate::netns::Prefix;
-
-pub use leasehold_frontend_core::codec::wire::{msg as kind, opt as code};
-
-/// Not defined by the frontend's codec (RFC 5007 §4.1).
-pub const LEASEQUERY: u8 = 14;
-/// ERP Local Domain Name, which a relay may supply (RFC 6440 §4).
-pub const ERP_DOMAIN: u16 = 65;
 
 /// A message builder.
 #[derive(Clone, Debug)]
@@ -50,6 +44,18 @@ impl Message {
     pub fn raw(mut self, bytes: impl AsRef<[u8]>) -> Self {
         self.0.extend(bytes.as_ref());
         self
+    }
+
+    /// Adds the Client Identifier, and the Server Identifier if this type of message needs it (RFC 9915 §16).
+    #[must_use]
+    pub fn identifiers(self, client_id: &[u8], server_id: &[u8]) -> Self {
+        let message = self.option(code::CLIENT_ID, client_id);
+        match message.0[0] {
+            kind::REQUEST | kind::RENEW | kind::RELEASE | kind::DECLINE => {
+                message.option(code::SERVER_ID, server_id)
+            }
+            _ => message,
+        }
     }
 
     /// Adds an Option Request.
@@ -97,12 +103,14 @@ impl Level {
     /// A level with this link-address and a fixed link-local peer-address.
     #[must_use]
     pub fn on(link: &str) -> Self {
-        Self {
-            hop_count: 0,
-            link: link.parse().expect("a constant that is an address"),
-            peer: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0x77),
-            options: Vec::new(),
-        }
+        Self::new(link.parse().expect("a constant that is an address"), 0x77)
+    }
+
+    /// A level whose link-local peer-address ends in `peer`.
+    #[must_use]
+    pub fn new(link: Ipv6Addr, peer: u32) -> Self {
+        let peer = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(peer));
+        Self { hop_count: 0, link, peer, options: Vec::new() }
     }
 
     /// Sets the hop-count.
