@@ -21,8 +21,10 @@ use crate::cluster::binary;
 use crate::disasters::Stores;
 use crate::netns::scenario::{ServerConfig, ServerUnderTest};
 use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
+pub(crate) use admin::{apply_first_network, run_admin};
 pub use layout::name_of;
-use layout::{Layout, SIDES, STORES, cluster_dir};
+pub(crate) use layout::write_toml;
+use layout::{SIDES, STORES, cluster_dir, write_files};
 
 /// How long processes may take to start and to elect a leader.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,22 +105,13 @@ impl<'lab> Deployment<'lab> {
     pub fn start_with(lab: &'lab Lab, setup: Setup) -> Result<Self> {
         let dir = cluster_dir(lab);
         fs::create_dir_all(&dir).context("cannot create the cluster's directory")?;
-        Layout::new(lab, &dir, &setup)?.write()?;
+        write_files(lab, &dir, &setup)?;
         let mut deployment = Self { lab, setup, dir, running: BTreeMap::new() };
         let frontends = deployment.setup.frontends;
         for node in STORES.map(Node::Store).chain(frontends.iter().copied().map(Node::Frontend)) {
             deployment.run(node)?;
         }
-        let mut last = String::new();
-        let network = deployment.dir.join("network.toml").display().to_string();
-        // The store refuses until a leader is elected.
-        let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
-            Ok(deployment
-                .admin(&["network", "apply", &network])
-                .map_err(|error| last = format!("{error:#}"))
-                .ok())
-        });
-        applied.with_context(|| last.clone())?;
+        apply_first_network(lab, Node::Core, &deployment.dir)?;
         deployment.wait_serving(frontends)?;
         Ok(deployment)
     }

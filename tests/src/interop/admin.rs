@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
@@ -9,7 +10,7 @@ use serde_json::Value;
 use super::layout::{SIDES, STORES, name_of};
 use super::{Deployment, TIMEOUT};
 use crate::cluster::binary;
-use crate::netns::{Node, Side, wait_until};
+use crate::netns::{Lab, Node, Side, wait_until};
 
 /// Seconds per `leasehold admin` call, as an argument for `timeout`.
 const ADMIN_TIMEOUT: &str = "20";
@@ -131,22 +132,12 @@ impl Deployment<'_> {
     ///
     /// If the command fails, takes more than 20 s or prints no JSON.
     pub fn admin(&self, args: &[&str]) -> Result<Value> {
-        self.admin_with_profile("admin", args)
+        run_admin(self.lab, Node::Core, &self.dir.join("admin.toml"), args)
     }
 
     /// Like [`Deployment::admin`], but contacts this store node, which may redirect to the leader.
     pub fn admin_at(&self, node: Node, args: &[&str]) -> Result<Value> {
-        self.admin_with_profile(&format!("admin-{}", name_of(node)?), args)
-    }
-
-    fn admin_with_profile(&self, profile: &str, args: &[&str]) -> Result<Value> {
-        let mut command = self.lab.command(Node::Core, "timeout");
-        command.arg(ADMIN_TIMEOUT).arg(binary()).args(["admin", "--output", "json", "-c"]);
-        command.arg(self.dir.join(format!("{profile}.toml"))).args(args);
-        let output = command.output().context("cannot run leasehold admin")?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "admin {args:?} failed ({}): {}", output.status, stderr.trim());
-        serde_json::from_slice(&output.stdout).with_context(|| format!("admin {args:?} printed no JSON"))
+        run_admin(self.lab, Node::Core, &self.dir.join(format!("admin-{}.toml", name_of(node)?)), args)
     }
 
     /// Maps each active lease (address or `prefix/length`) to its client's DUID.
@@ -171,6 +162,31 @@ impl Deployment<'_> {
     pub fn lease_states(&self) -> Result<BTreeMap<String, String>> {
         column(&self.admin(&["leases"])?, "state")
     }
+}
+
+/// Runs `leasehold admin` in a node's namespace, and returns its JSON output.
+pub(crate) fn run_admin(lab: &Lab, node: Node, profile: &Path, args: &[&str]) -> Result<Value> {
+    let mut command = lab.command(node, "timeout");
+    command.arg(ADMIN_TIMEOUT).arg(binary()).args(["admin", "--output", "json", "-c"]);
+    command.arg(profile).args(args);
+    let output = command.output().context("cannot run leasehold admin")?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "admin {args:?} failed ({}): {}", output.status, stderr.trim());
+    serde_json::from_slice(&output.stdout).with_context(|| format!("admin {args:?} printed no JSON"))
+}
+
+/// Applies the network file in `dir`. Retries, because a new store refuses until it has a leader.
+pub(crate) fn apply_first_network(lab: &Lab, node: Node, dir: &Path) -> Result<()> {
+    let mut last = String::new();
+    let network = dir.join("network.toml").display().to_string();
+    let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
+        if let Err(error) = run_admin(lab, node, &dir.join("admin.toml"), &["network", "apply", &network]) {
+            last = format!("{error:#}");
+            return Ok(None);
+        }
+        Ok(Some(()))
+    });
+    applied.context(last)
 }
 
 const ACTIVE: [&str; 3] = ["leases", "--state", "active"];

@@ -2,10 +2,12 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::net::SocketAddrV6;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use leasehold_admin::certs::{CertificateAuthority, Validity};
+use leasehold_load::local::{NodeFiles, Security};
 use leasehold_proto_grpc::identity::Role;
 
 use super::{INFINITE, Setup};
@@ -54,92 +56,56 @@ pub fn name_of(node: Node) -> Result<String> {
     })
 }
 
-/// The cluster's files.
-pub(super) struct Layout<'a> {
-    dir: &'a Path,
-    setup: &'a Setup,
-    /// Name and `[ADDRESS]:PORT` of each store node.
-    stores: Vec<(String, String)>,
+pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
+    let mut stores = Vec::new();
+    for node in STORES.map(Node::Store) {
+        stores.push((name_of(node)?, SocketAddrV6::new(lab.store_address(node)?, 7547, 0, 0)));
+    }
+    let files =
+        NodeFiles { cluster: "lab", stores, security: Security::Tls { dir: "certs", has_crl: false } };
+    let (certificates, validity) = (dir.join("certs"), Validity::days(30)?);
+    let ca = CertificateAuthority::create(&certificates, files.cluster)?;
+    for (name, address) in &files.stores {
+        ca.issue(Role::Store, name, validity, &certificates)?;
+        write_toml(dir, name, &(files.store(name, *address, "") + &setup.extra.store))?;
+        let only_this_node = NodeFiles { stores: vec![(name.clone(), *address)], ..files };
+        write_toml(dir, &format!("admin-{name}"), &only_this_node.profile("admin"))?;
+    }
+    for side in SIDES {
+        let name = name_of(Node::Frontend(side))?;
+        ca.issue(Role::Frontend, &name, validity, &certificates)?;
+        let interface = "\n[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
+        write_toml(dir, &name, &(files.frontend(&name, None, "") + interface + &setup.extra.frontend))?;
+    }
+    ca.issue(Role::Admin, "admin", validity, &certificates)?;
+    write_toml(dir, "admin", &files.profile("admin"))?;
+    write_toml(dir, "network", &setup.network.clone().unwrap_or_else(|| network(setup)))
 }
 
-impl<'a> Layout<'a> {
-    pub(super) fn new(lab: &Lab, dir: &'a Path, setup: &'a Setup) -> Result<Self> {
-        let address = |n| {
-            let node = Node::Store(n);
-            Ok((name_of(node)?, format!("[{}]:7547", lab.store_address(node)?)))
-        };
-        Ok(Self { dir, setup, stores: STORES.map(address).collect::<Result<_>>()? })
+fn network(setup: &Setup) -> String {
+    let Setup { preferred_secs, valid_secs, autonomy, reconfigure, .. } = setup;
+    let mut network = NETWORK.to_owned();
+    for (name, prefix) in LINKS {
+        let _ = write!(
+            network,
+            "\n[[link]]\nname = \"{name}\"\nprefixes = [\"{prefix}\"]\nreconfigure = {reconfigure}\n"
+        );
     }
+    for (name, link, what) in POOLS {
+        let (preferred, valid) = (lifetime(*preferred_secs), lifetime(*valid_secs));
+        let lifetimes = format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
+        let autonomy = autonomy.map(|duration| format!("autonomy = \"{duration}\"\n")).unwrap_or_default();
+        let _ = write!(
+            network,
+            "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
+        );
+    }
+    network + &setup.extra.network
+}
 
-    pub(super) fn write(&self) -> Result<()> {
-        let certificates = self.dir.join("certs");
-        let ca = CertificateAuthority::create(&certificates, "lab")?;
-        let certify = |role: Role, name: &str| -> Result<String> {
-            ca.issue(role, name, Validity::days(30)?, &certificates)?;
-            let file = format!("certs/{}-{name}", role.as_str());
-            Ok(format!("\n[tls]\nca = \"certs/ca.pem\"\ncert = \"{file}.pem\"\nkey = \"{file}.key\"\n"))
-        };
-        let mut nodes = String::new();
-        for (name, address) in &self.stores {
-            // Writing into a String cannot fail.
-            let _ = write!(nodes, "\n[[store.node]]\nname = \"{name}\"\naddress = \"{address}\"\n");
-        }
-        for (name, address) in &self.stores {
-            let tls = certify(Role::Store, name)?;
-            let own = format!(
-                "name = \"{name}\"\ncluster = \"lab\"\ndata = \"{name}.data\"\nlisten = \"{address}\""
-            );
-            self.file(name, &format!("[store]\n{own}\n{nodes}{tls}{}", self.setup.extra.store))?;
-        }
-        let list: Vec<String> = self.stores.iter().map(|(_, address)| format!("\"{address}\"")).collect();
-        let list = list.join(", ");
-        for side in SIDES {
-            let name = name_of(Node::Frontend(side))?;
-            let tls = certify(Role::Frontend, &name)?;
-            // Concurrent labs would otherwise share the default lock file.
-            let own = format!(
-                "name = \"{name}\"\ncluster = \"lab\"\nstore = [{list}]\nlock_file = \"{name}.lock\""
-            );
-            let interface = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true";
-            self.file(
-                &name,
-                &format!("[frontend]\n{own}\n\n{interface}\n{tls}{}", self.setup.extra.frontend),
-            )?;
-        }
-        let tls = certify(Role::Admin, "admin")?;
-        self.file("admin", &format!("[admin]\nstore = [{list}]\n{tls}"))?;
-        for (name, address) in &self.stores {
-            self.file(&format!("admin-{name}"), &format!("[admin]\nstore = [\"{address}\"]\n{tls}"))?;
-        }
-        self.file("network", &self.setup.network.clone().unwrap_or_else(|| self.network()))
-    }
-
-    fn network(&self) -> String {
-        let Setup { preferred_secs, valid_secs, autonomy, reconfigure, .. } = self.setup;
-        let mut network = NETWORK.to_owned();
-        for (name, prefix) in LINKS {
-            let _ = write!(
-                network,
-                "\n[[link]]\nname = \"{name}\"\nprefixes = [\"{prefix}\"]\nreconfigure = {reconfigure}\n"
-            );
-        }
-        for (name, link, what) in POOLS {
-            let (preferred, valid) = (lifetime(*preferred_secs), lifetime(*valid_secs));
-            let lifetimes = format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
-            let autonomy =
-                autonomy.map(|duration| format!("autonomy = \"{duration}\"\n")).unwrap_or_default();
-            let _ = write!(
-                network,
-                "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
-            );
-        }
-        network + &self.setup.extra.network
-    }
-
-    fn file(&self, name: &str, text: &str) -> Result<()> {
-        let path = self.dir.join(format!("{name}.toml"));
-        fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
-    }
+pub(crate) fn write_toml(dir: &Path, name: &str, text: &str) -> Result<()> {
+    let path = dir.join(format!("{name}.toml"));
+    fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Formats a lifetime for the network file.

@@ -46,10 +46,10 @@ fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     for name in STORES.into_iter().chain(["fe-a", "fe-b"]) {
         cluster.kill(name).unwrap();
     }
-    let _nodes = STORES.map(|name| {
+    for name in STORES {
         fs::remove_dir_all(cluster.layout().data_dir(name)).unwrap();
-        start_restoring(&cluster, name, &path)
-    });
+        start_restoring(&mut cluster, name, &path);
+    }
     cluster.start("fe-a").unwrap();
     cluster.start("fe-b").unwrap();
     until(&mut cluster, "the restored cluster", |cluster| {

@@ -169,6 +169,8 @@ fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
     cluster.leasehold(&["recover", "--yes", "daily", "hourly"]).unwrap();
     until(&mut cluster, "the history after `recover`", is_restored);
     Disaster::AllLost.damage(&mut cluster).unwrap();
-    let _nodes = STORES.map(|name| start_restoring(&cluster, name, &dir.path().join("daily")));
+    for name in STORES {
+        start_restoring(&mut cluster, name, &dir.path().join("daily"));
+    }
     until(&mut cluster, "the history after `--restore`", is_restored);
 }

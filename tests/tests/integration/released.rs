@@ -220,7 +220,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
     for file in ["cluster.export", "cluster.backup"].into_iter().flat_map(released_files) {
         let version = file.parent().unwrap().to_owned();
         let (mut cluster, _dir) = lay_out(1, &[]);
-        let _store = start_restoring(&cluster, "store-1", &file);
+        start_restoring(&mut cluster, "store-1", &file);
         cluster.leader().unwrap();
         // A node leads shortly before the restore is committed.
         let incarnation = expected(&version, "status")["incarnation"].as_u64().unwrap() + 1;

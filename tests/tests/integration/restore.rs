@@ -1,6 +1,6 @@
 //! Restores a store from an export after disk loss, following docs/guides/recovery.md.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -8,8 +8,8 @@ use std::time::Duration;
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
 use leasehold_tests::cluster::{
-    KillOnDrop, TIMEOUT, active_leases, binary, expect_all_committed, expect_clean, new_client_plan,
-    renewal_plan, start_serving, wait_for_renewals,
+    TIMEOUT, active_leases, binary, expect_all_committed, expect_clean, new_client_plan, renewal_plan,
+    start_serving, wait_for_renewals,
 };
 
 const NODES: [&str; 3] = ["store-1", "store-2", "store-3"];
@@ -19,17 +19,6 @@ fn export(cluster: &LocalCluster, node: &str, to: &Path) {
     command.args(["store-export", "-c"]).arg(cluster.layout().config_file(node)).arg(to);
     let output = command.stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-}
-
-/// Wipes a node's data directory and starts it with `--restore`.
-fn restore_node(cluster: &LocalCluster, node: &str, from: &Path) -> KillOnDrop {
-    let layout = cluster.layout();
-    fs::remove_dir_all(layout.data_dir(node)).unwrap();
-    let log = File::options().append(true).open(layout.log_file(node)).unwrap();
-    let mut command = Command::new(binary());
-    command.args(["store", "-c"]).arg(layout.config_file(node));
-    command.arg("--restore").arg(from).arg("--same-network");
-    KillOnDrop(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
 }
 
 #[test]
@@ -51,7 +40,10 @@ fn fo_907_existing_and_new_clients_are_served_after_restore_and_handover() {
     expect_clean("new clients without a store", &unreported);
     let state = dir.path().join("state.export");
     export(&cluster, "store-2", &state);
-    let _nodes = NODES.map(|node| restore_node(&cluster, node, &state));
+    for node in NODES {
+        fs::remove_dir_all(cluster.layout().data_dir(node)).unwrap();
+        cluster.start_with(node, &["--restore", state.to_str().unwrap(), "--same-network"]).unwrap();
+    }
     // A node becomes leader shortly before the restore is committed.
     let is_restored = |cluster: &mut LocalCluster| {
         Ok((cluster.status().map_err(|error| error.to_string())?.incarnation == 2).then_some(()))

@@ -3,12 +3,12 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Outcome, Plan, Run};
-use leasehold_tests::cluster::{KillOnDrop, binary, expect_all_committed, expect_clean, new_client_plan};
+use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, new_client_plan};
 use leasehold_tests::released;
 use serde_json::Value;
 
@@ -79,9 +79,7 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
 }
 
 /// Starts a store node with `--restore`.
-pub(crate) fn start_restoring(cluster: &LocalCluster, name: &str, file: &Path) -> KillOnDrop {
-    let log = std::fs::File::create(cluster.layout().log_file(name)).unwrap();
-    let mut command = Command::new(binary());
-    command.args(["store", "-c"]).arg(cluster.layout().config_file(name)).arg("--restore").arg(file);
-    KillOnDrop(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
+pub(crate) fn start_restoring(cluster: &mut LocalCluster, name: &str, file: &Path) {
+    assert_eq!(cluster.pid(name), None, "{name} is still running");
+    cluster.start_with(name, &["--restore", file.to_str().unwrap()]).unwrap();
 }

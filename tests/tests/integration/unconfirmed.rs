@@ -1,9 +1,8 @@
 //! Restores a backup after losing every machine, so that no frontend can confirm its leases.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
-use leasehold_tests::cluster::{KillOnDrop, active_leases, binary, start_serving};
+use leasehold_tests::cluster::{active_leases, start_serving};
 
 use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, until};
 
@@ -18,13 +17,10 @@ fn r11_clients_that_solicit_after_a_restore_do_not_get_their_old_addresses() {
     for name in STORES.into_iter().chain(["fe-a", "fe-b"]) {
         cluster.kill(name).unwrap();
     }
-    let _nodes = STORES.map(|name| {
+    for name in STORES {
         fs::remove_dir_all(cluster.layout().data_dir(name)).unwrap();
-        let mut command = Command::new(binary());
-        command.args(["store", "--restore", file, "--same-network", "-c"]);
-        command.arg(cluster.layout().config_file(name));
-        KillOnDrop(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
-    });
+        cluster.start_with(name, &["--restore", file, "--same-network"]).unwrap();
+    }
     cluster.start("fe-a").unwrap();
     cluster.start("fe-b").unwrap();
     until(&mut cluster, "service", |cluster| {

@@ -1,6 +1,5 @@
 //! Generates the certificates, node files and admin profile of a loopback cluster, using free ports.
 
-use std::fmt::Write as _;
 use std::net::{Ipv6Addr, SocketAddrV6, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -11,6 +10,8 @@ use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::signer::hosts_of;
 use leasehold_proto_grpc::tls::TlsError;
+
+use super::{NodeFiles, Security};
 
 /// The cluster's name in certificates and files.
 const CLUSTER: &str = "local";
@@ -51,7 +52,7 @@ pub enum LayoutError {
 #[derive(Debug)]
 pub struct Layout {
     options: Options,
-    stores: Vec<(String, SocketAddrV6)>,
+    files: NodeFiles,
     frontends: Vec<(String, SocketAddrV6)>,
 }
 
@@ -70,15 +71,17 @@ impl Layout {
             .iter()
             .map(|name| Ok((name.clone(), free_address()?)))
             .collect::<Result<_, LayoutError>>()?;
-        let layout = Self { options, stores, frontends };
+        let files =
+            NodeFiles { cluster: CLUSTER, stores, security: Security::Tls { dir: "certs", has_crl: true } };
+        let layout = Self { options, files, frontends };
         layout.write_certificates()?;
-        for (name, address) in &layout.stores {
-            layout.write(&layout.config_file(name), &layout.store_text(name, *address))?;
+        for (name, address) in &layout.files.stores {
+            layout.write(&layout.config_file(name), &layout.files.store(name, *address, ""))?;
         }
         for (name, address) in &layout.frontends {
             layout.write(&layout.config_file(name), &layout.frontend_text(name, *address))?;
         }
-        layout.write(&layout.profile_file(), &layout.profile_text())?;
+        layout.write(&layout.profile_file(), &layout.files.profile("admin"))?;
         Ok(layout)
     }
 
@@ -87,16 +90,16 @@ impl Layout {
     pub fn enable_http(&self) -> Result<Vec<SocketAddrV6>, LayoutError> {
         let enable = |(name, address): &(String, SocketAddrV6)| {
             let http = free_address()?;
-            let text = format!("{}\n[http]\nlisten = \"{http}\"\n", self.store_text(name, *address));
+            let text = format!("{}\n[http]\nlisten = \"{http}\"\n", self.files.store(name, *address, ""));
             self.write(&self.config_file(name), &text).map(|()| http)
         };
-        self.stores.iter().map(enable).collect()
+        self.files.stores.iter().map(enable).collect()
     }
 
     /// The name and listen address of each store node.
     #[must_use]
     pub fn stores(&self) -> &[(String, SocketAddrV6)] {
-        &self.stores
+        &self.files.stores
     }
 
     /// The name and DHCPv6 address of each frontend.
@@ -158,7 +161,7 @@ impl Layout {
     fn write_certificates(&self) -> Result<(), LayoutError> {
         let dir = self.certificates();
         let ca = CertificateAuthority::create(&dir, CLUSTER)?;
-        let stores = self.stores.iter().map(|(name, _)| (Role::Store, name.as_str()));
+        let stores = self.files.stores.iter().map(|(name, _)| (Role::Store, name.as_str()));
         let frontends = self.frontends.iter().map(|(name, _)| (Role::Frontend, name.as_str()));
         for (role, name) in stores.chain(frontends).chain([(Role::Admin, "admin")]) {
             ca.issue_for_hosts(role, name, &hosts_of("[::1]:0"), Validity::days(VALID_DAYS)?, &dir, false)?;
@@ -166,44 +169,12 @@ impl Layout {
         Ok(())
     }
 
-    fn tls_text(role: &str, name: &str) -> String {
-        format!(
-            "\n[tls]\nca = \"certs/ca.pem\"\ncert = \"certs/{role}-{name}.pem\"\nkey = \"certs/{role}-{name}.key\"\ncrl = \"certs/crl.pem\"\n"
-        )
-    }
-
-    fn store_text(&self, name: &str, address: SocketAddrV6) -> String {
-        let mut text = format!(
-            "[store]\nname = \"{name}\"\ncluster = \"{CLUSTER}\"\ndata = \"{name}.data\"\nlisten = \"{address}\"\n"
-        );
-        for (node, address) in &self.stores {
-            // Writing into a String cannot fail.
-            let _ = write!(text, "\n[[store.node]]\nname = \"{node}\"\naddress = \"{address}\"\n");
-        }
-        text + &Self::tls_text("store", name)
-    }
-
     fn frontend_text(&self, name: &str, address: SocketAddrV6) -> String {
         // Omit the status socket if its path would be too long.
         let socket = self.status_socket(name);
         let fits = socket.as_os_str().len() <= SOCKET_PATH_MAX;
         let socket = if fits { format!("status_socket = \"{name}.sock\"\n") } else { String::new() };
-        format!(
-            "[frontend]\nname = \"{name}\"\ncluster = \"{CLUSTER}\"\nlisten_address = \"{}\"\nlisten_port = {}\nstore = [{}]\nlock_file = \"{name}.lock\"\n{socket}{}",
-            address.ip(),
-            address.port(),
-            self.store_list(),
-            Self::tls_text("frontend", name)
-        )
-    }
-
-    fn profile_text(&self) -> String {
-        format!("[admin]\nstore = [{}]\n{}", self.store_list(), Self::tls_text("admin", "admin"))
-    }
-
-    fn store_list(&self) -> String {
-        let addresses: Vec<String> = self.stores.iter().map(|(_, a)| format!("\"{a}\"")).collect();
-        addresses.join(", ")
+        self.files.frontend(name, Some(address), &socket)
     }
 }
 

@@ -4,6 +4,7 @@
 //! reproduced manually.
 
 mod layout;
+mod node_files;
 mod queries;
 
 use std::fs::File;
@@ -15,6 +16,7 @@ use leasehold_client::StoreAccess;
 use leasehold_config::AdminProfile;
 
 pub use layout::{Layout, LayoutError, Options, free_address};
+pub use node_files::{NodeFiles, Security};
 
 /// An error while starting or controlling a local cluster.
 #[derive(Debug, thiserror::Error)]
@@ -132,6 +134,11 @@ impl LocalCluster {
     ///
     /// Fails if there is no such process or it cannot be spawned.
     pub fn start(&mut self, name: &str) -> Result<(), LocalError> {
+        self.start_with(name, &[])
+    }
+
+    /// Like [`LocalCluster::start`], with further arguments for this start only.
+    pub fn start_with(&mut self, name: &str, arguments: &[&str]) -> Result<(), LocalError> {
         let member = self.member(name)?;
         if member.child.is_some() {
             return Ok(());
@@ -140,6 +147,7 @@ impl LocalCluster {
         let log = File::options().create(true).append(true).open(&member.log).map_err(failed)?;
         let child = Command::new(&member.program)
             .args(&member.arguments)
+            .args(arguments)
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(failed)?)
             .stderr(log)

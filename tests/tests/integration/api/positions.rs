@@ -73,7 +73,7 @@ fn positions_are_refused_by_an_empty_replacement_and_by_each_restore_of_a_backup
         std::fs::remove_dir_all(&data).unwrap();
     }
     for _ in 0..2 {
-        let node = start_restoring(&cluster, "store-1", &backup);
+        start_restoring(&mut cluster, "store-1", &backup);
         let new = positions(&mut cluster, old.number).0;
         expect_refused(&mut cluster, old.incarnation);
         assert!(
@@ -84,7 +84,7 @@ fn positions_are_refused_by_an_empty_replacement_and_by_each_restore_of_a_backup
             watch::<v1::EventPiece>(&mut cluster, Some(v1::EventPosition { incarnation: 0, number: 1 }));
         assert!(from_backup.unwrap().events.iter().any(|event| event.number == new.number));
         old = new;
-        drop(node);
+        cluster.kill("store-1").unwrap();
         std::fs::remove_dir_all(&data).unwrap();
     }
 }

@@ -280,7 +280,7 @@ fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
         command.args(["store-export", "-c"]).arg(layout.config_file("store-1")).arg(&export).output();
     assert!(output.unwrap().status.success());
     std::fs::remove_dir_all(layout.data_dir("store-1")).unwrap();
-    let _store = start_restoring(cluster, "store-1", &export);
+    start_restoring(cluster, "store-1", &export);
     cluster.start("fe-a").unwrap();
     let mut new = Router::new(2);
     for kind in [SOLICIT, REQUEST] {

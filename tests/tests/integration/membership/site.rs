@@ -5,19 +5,20 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::net::SocketAddrV6;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use leasehold_tests::cluster::{KillOnDrop, binary};
+use leasehold_load::local::{NodeFiles, Security};
+use leasehold_tests::cluster::binary;
+use leasehold_tests::netns::Proc;
 use leasehold_tests::released;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::site::{TIMEOUT, check_contains};
 
 pub(super) struct Site {
-    running: BTreeMap<String, KillOnDrop>,
+    running: BTreeMap<String, Proc>,
     addresses: BTreeMap<String, String>,
     /// The relay-facing addresses of `fe-a` and `fe-b`.
     pub(super) servers: Vec<SocketAddrV6>,
@@ -110,13 +111,17 @@ impl Site {
         fs::write(self.path(&format!("{name}.toml")), text).unwrap();
     }
 
-    /// The table `[tls]` of a node. Its certificate is issued if there is none.
-    fn tls(&self, role: &str, name: &str) -> String {
-        let stem = format!("authority/{role}-{name}");
-        if !self.path(&format!("{stem}.pem")).exists() {
+    /// Issues a certificate if there is none.
+    fn certify(&self, role: &str, name: &str) {
+        if !self.path(&format!("authority/{role}-{name}.pem")).exists() {
             self.try_run(&format!("certs issue --dir authority --role {role} --name {name}")).unwrap();
         }
-        format!("[tls]\nca = \"authority/ca.pem\"\ncert = \"{stem}.pem\"\nkey = \"{stem}.key\"\n")
+    }
+
+    fn files_listing(&self, stores: &[&str]) -> NodeFiles {
+        let stores =
+            stores.iter().map(|name| ((*name).to_owned(), self.address(name).parse().unwrap())).collect();
+        NodeFiles { cluster: "site", stores, security: Security::Tls { dir: "authority", has_crl: false } }
     }
 
     /// Writes a node file that lists the node itself and `others`. Returns the node's new address.
@@ -137,41 +142,32 @@ impl Site {
     }
 
     fn write_node_file(&self, name: &str, nodes: &[&str], more_keys: &str) {
-        let address = self.address(name);
-        let mut text = format!(
-            "[store]\nname = \"{name}\"\ncluster = \"site\"\ndata = \"{name}.data\"\nlisten = \"{address}\"\n{more_keys}"
-        );
-        for node in nodes {
-            text += &format!("[[store.node]]\nname = \"{node}\"\naddress = \"{}\"\n", self.address(node));
-        }
-        self.write(name, &(text + &self.tls("store", name)));
+        self.certify("store", name);
+        let listen = self.address(name).parse().unwrap();
+        self.write(name, &self.files_listing(nodes).store(name, listen, more_keys));
     }
 
     pub(super) fn write_second_frontend(&self) {
-        let (port, store) = (self.servers[1].port(), self.address("store-1"));
-        let text = format!(
-            "[frontend]\nname = \"fe-b\"\ncluster = \"site\"\nlock_file = \"fe-b.lock\"\nlisten_address = \"::1\"\nlisten_port = {port}\nstore = [\"{store}\"]\n"
-        );
-        self.write("fe-b", &(text + &self.tls("frontend", "fe-b")));
+        self.certify("frontend", "fe-b");
+        self.write("fe-b", &self.files_listing(&["store-1"]).frontend("fe-b", Some(self.servers[1]), ""));
     }
 
     /// Writes an admin profile that lists these store nodes.
     pub(super) fn write_profile(&self, stores: &[&str]) {
-        let stores: Vec<String> = stores.iter().map(|name| self.address(name)).collect();
-        self.write("admin", &format!("[admin]\nstore = {stores:?}\n{}", self.tls("admin", "anna")));
+        self.certify("admin", "anna");
+        self.write("admin", &self.files_listing(stores).profile("anna"));
     }
 
     /// Starts a process with a new log.
     pub(super) fn start(&mut self, name: &str, options: &[&str]) {
-        let log = File::create(self.path(&format!("{name}.log"))).unwrap();
+        let log = self.path(&format!("{name}.log"));
+        fs::write(&log, "").unwrap();
         let mut command = self.command();
         let role = if name.starts_with("fe-") { "frontend" } else { "store" };
         let joined = self.path(&format!("{name}/{role}.toml"));
         let file = if joined.exists() { joined } else { self.path(&format!("{name}.toml")) };
         command.args([role, "-c"]).arg(file).args(options);
-        let child =
-            command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        self.running.insert(name.to_owned(), KillOnDrop(child));
+        self.running.insert(name.to_owned(), Proc::start(name, &mut command, &log).unwrap());
     }
 
     /// Starts a new store node and waits until it logs the `nodes add` hint. Returns its address.
@@ -193,7 +189,7 @@ impl Site {
 
     /// Stops a process as systemd does.
     pub(super) fn stop(&mut self, name: &str) {
-        kill(Pid::from_raw(self.running[name].0.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        self.running.get_mut(name).unwrap().signal(Signal::SIGTERM).unwrap();
         assert_eq!(self.wait_exit(name), Some(0));
     }
 
@@ -221,10 +217,7 @@ impl Site {
     /// Waits until a process has ended, and returns its exit code.
     pub(super) fn wait_exit(&mut self, name: &str) -> Option<i32> {
         let mut process = self.running.remove(name).unwrap();
-        until(&format!("the end of {name}"), || {
-            process.0.try_wait().unwrap().map(drop).ok_or_else(|| self.log(name))
-        });
-        process.0.wait().unwrap().code()
+        process.wait_exit(TIMEOUT).unwrap_or_else(|error| panic!("{error}: {}", self.log(name))).code()
     }
 
     pub(super) fn log(&self, name: &str) -> String {
