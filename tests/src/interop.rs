@@ -1,7 +1,7 @@
 //! A Leasehold cluster in the lab: three store nodes and two partner frontends, each in its own namespace.
 //!
 //! Processes are started and queried with the normal `leasehold` binary, and use port 547, multicast and mutual TLS
-//! as in production. Scenarios use a [`Deployment`] as their [`ServerUnderTest`]. Every wait has a timeout.
+//! as in production. Every wait has a timeout.
 
 mod admin;
 mod layout;
@@ -13,18 +13,17 @@ use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cluster::binary;
 use crate::disasters::Stores;
-use crate::netns::scenario::{ServerConfig, ServerUnderTest};
-use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
+use crate::netns::{Lab, Node, Proc, Side};
 pub(crate) use admin::{apply_first_network, run_admin};
-pub use layout::name_of;
 pub(crate) use layout::write_toml;
 use layout::{SIDES, STORES, cluster_dir, write_files};
+pub use layout::{ServerConfig, name_of};
 
 /// How long processes may take to start and to elect a leader.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -114,6 +113,11 @@ impl<'lab> Deployment<'lab> {
         apply_first_network(lab, Node::Core, &deployment.dir)?;
         deployment.wait_serving(frontends)?;
         Ok(deployment)
+    }
+
+    #[must_use]
+    pub fn config(&self) -> ServerConfig {
+        ServerConfig::new(&self.setup)
     }
 
     /// Every node that runs a process, store nodes first.
@@ -249,55 +253,5 @@ impl Stores for Deployment<'_> {
 
     fn command(&self) -> Command {
         self.lab.command(Node::Core, binary())
-    }
-}
-
-impl ServerUnderTest for Deployment<'_> {
-    fn config(&self) -> ServerConfig {
-        let prefix = |text: &str| text.parse().expect("a constant that is a prefix");
-        ServerConfig {
-            t1: Duration::from_secs(self.setup.preferred_secs / 2),
-            t2: Duration::from_secs(self.setup.preferred_secs.saturating_mul(8) / 10),
-            direct_addresses: prefix("2001:db8:1:0:1::/80"),
-            relayed_addresses: prefix("2001:db8:2:0:1::/80"),
-            delegated: prefix("2001:db8:100::/40"),
-            delegated_length: 56,
-            dns_servers: vec![prefix("2001:db8::53/128").address],
-            dns_search: vec!["example.org".to_owned(), "example.net".to_owned()],
-        }
-    }
-
-    fn active_side(&mut self) -> Result<Side> {
-        let status = self.admin(&["status"])?;
-        // With hot standby, the primary serves while it is live.
-        match status["relationships"][0]["primary_live"].as_bool() {
-            Some(true) => Ok(Side::A),
-            Some(false) => Ok(Side::B),
-            None => bail!("no relationship in {status}"),
-        }
-    }
-
-    fn kill(&mut self, side: Side) -> Result<()> {
-        self.kill_node(Node::Frontend(side))
-    }
-
-    fn is_leased(&mut self, leased: Prefix) -> Result<bool> {
-        let name = if leased.length == 128 { leased.address.to_string() } else { leased.to_string() };
-        Ok(self.active_leases()?.contains_key(&name))
-    }
-
-    fn wait_synchronized(&mut self) -> Result<()> {
-        wait_until("the frontends to exchange their lease updates", TIMEOUT, || {
-            let index = self.flush_frontends()?;
-            // A lease that changed later may not have reached the partner yet.
-            let leases = self.admin(&["leases"])?;
-            for lease in leases.as_array().context("a list of leases is expected")? {
-                let version = lease["version"].as_u64().with_context(|| format!("no version in {lease}"))?;
-                if version > index {
-                    return Ok(None);
-                }
-            }
-            Ok(Some(()))
-        })
     }
 }

@@ -8,6 +8,7 @@
 
 pub mod confirm_release;
 pub mod decline;
+pub mod failover;
 pub mod information;
 pub mod lifecycle;
 pub mod reconfigure;

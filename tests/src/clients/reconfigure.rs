@@ -289,7 +289,7 @@ fn add_row(site: &mut ClientSite<'_>, result: &Reconfiguration, case: &str, what
     let program = site.subjects[result.index].client.program();
     let place = if result.is_relayed() { ", through dhcrelay" } else { "" };
     let responder = match (site.frontends, addresses(site, ACTIVE).contains(&result.trigger.from)) {
-        (Frontends::One, _) => "",
+        (Frontends::One | Frontends::Both, _) => "",
         (Frontends::Pair, true) => "; sent by the restarted frontend",
         (Frontends::Pair, false) => "; sent by the partner",
     };

@@ -14,11 +14,10 @@ use anyhow::{Context as _, Result, ensure};
 use super::rows::{self, Row};
 use super::traffic::{ReplySummary, Traffic, now};
 use crate::dhcp::kind;
-use crate::interop::{Deployment, Setup};
-use crate::netns::scenario::{ServerConfig, ServerUnderTest as _};
+use crate::interop::{Deployment, ServerConfig, Setup};
 use crate::netns::{
-    ClientMode, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix, Side, Wide,
-    in_lab, wait_until,
+    ClientMode, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix, ScriptedClient,
+    Side, Wide, in_lab, wait_until,
 };
 
 /// How late a response may be: four retransmissions of an initial Solicit (RFC 9915 §7.6).
@@ -34,6 +33,8 @@ pub enum Frontends {
     One,
     /// Two partners, of which the serving one is killed (SIGKILL) in the middle of each case.
     Pair,
+    /// Two partners, which the shared steps leave running. The case causes its own failure.
+    Both,
 }
 
 impl fmt::Display for Frontends {
@@ -41,6 +42,7 @@ impl fmt::Display for Frontends {
         out.write_str(match self {
             Self::One => "one",
             Self::Pair => "pair, kill -9",
+            Self::Both => "pair",
         })
     }
 }
@@ -88,6 +90,12 @@ pub struct Subject<'lab> {
     pub mode: ClientMode,
     pub client: Box<dyn DhcpClient + 'lab>,
     pub held: BTreeSet<Prefix>,
+}
+
+impl Subject<'_> {
+    pub(super) fn scripted(&mut self) -> Result<&mut dyn ScriptedClient> {
+        self.client.as_scripted().context("the program has no hook script")
+    }
 }
 
 impl fmt::Debug for Subject<'_> {
@@ -163,13 +171,13 @@ impl<'lab> ClientSite<'lab> {
         self.cluster.config()
     }
 
-    /// With a pair, kills the serving frontend; with one frontend, does nothing.
+    /// With [`Frontends::Pair`], kills the serving frontend; otherwise does nothing.
     ///
     /// # Errors
     /// When the frontend is not running.
     pub fn kill_active(&mut self) -> Result<()> {
         match self.frontends {
-            Frontends::One => Ok(()),
+            Frontends::One | Frontends::Both => Ok(()),
             Frontends::Pair => self.cluster.kill_node(Node::Frontend(ACTIVE)),
         }
     }
@@ -182,7 +190,7 @@ impl<'lab> ClientSite<'lab> {
     pub fn kill_active_and_wait(&mut self) -> Result<Side> {
         self.kill_active()?;
         match self.frontends {
-            Frontends::One => Ok(ACTIVE),
+            Frontends::One | Frontends::Both => Ok(ACTIVE),
             Frontends::Pair => wait_until("the store to notice a frontend's loss", TIMEOUT, || {
                 // The store may have no leader for a moment.
                 let Ok(serving) = self.cluster.active_side() else { return Ok(None) };
@@ -347,7 +355,7 @@ impl<'lab> ClientSite<'lab> {
     pub fn check_partner_answered(&self, results: &[(usize, ReplySummary)]) -> Result<()> {
         let partner = ACTIVE.other();
         let answered = results.iter().any(|(_, replies)| self.is_among(partner, &replies.from));
-        ensure!(self.frontends == Frontends::One || answered, "the partner answered nobody");
+        ensure!(self.frontends != Frontends::Pair || answered, "the partner answered nobody");
         Ok(())
     }
 
@@ -363,7 +371,7 @@ impl<'lab> ClientSite<'lab> {
     #[must_use]
     pub fn responder_note(&self, from: &BTreeSet<Ipv6Addr>) -> &'static str {
         match (self.frontends, self.is_among(ACTIVE, from), self.is_among(ACTIVE.other(), from)) {
-            (Frontends::One, ..) => "",
+            (Frontends::One | Frontends::Both, ..) => "",
             (_, true, false) => "; answered before the kill",
             (_, false, true) => "; answered by the partner",
             (_, true, true) => "; answered by both, before and after the kill",
@@ -382,6 +390,6 @@ impl<'lab> ClientSite<'lab> {
 }
 
 /// Formats a lease as the store does.
-fn name_of(lease: Prefix) -> String {
+pub(super) fn name_of(lease: Prefix) -> String {
     if lease.length == 128 { lease.address.to_string() } else { lease.to_string() }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 
 use super::layout::{SIDES, STORES, name_of};
@@ -88,11 +88,38 @@ impl Deployment<'_> {
         })
     }
 
+    /// The frontend that currently answers.
+    pub fn active_side(&self) -> Result<Side> {
+        let status = self.admin(&["status"])?;
+        // With hot standby, the primary serves while it is live.
+        match status["relationships"][0]["primary_live"].as_bool() {
+            Some(true) => Ok(Side::A),
+            Some(false) => Ok(Side::B),
+            None => bail!("no relationship in {status}"),
+        }
+    }
+
+    /// Waits until each running frontend has reported its lease updates and has received those of its partner.
+    pub fn wait_synchronized(&self) -> Result<()> {
+        wait_until("the frontends to exchange their lease updates", TIMEOUT, || {
+            let index = self.flush_frontends()?;
+            // A lease that changed later may not have reached the partner yet.
+            let leases = self.admin(&["leases"])?;
+            for lease in leases.as_array().context("a list of leases is expected")? {
+                let version = lease["version"].as_u64().with_context(|| format!("no version in {lease}"))?;
+                if version > index {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(()))
+        })
+    }
+
     /// Waits until each running frontend has reported its updates so far and has read the log up to the returned index.
     ///
     /// A frontend acknowledges an event only after reporting its earlier updates. It need not acknowledge extensions,
     /// so this adds a host that matches no client, which every frontend must acknowledge.
-    pub(super) fn flush_frontends(&self) -> Result<u64> {
+    fn flush_frontends(&self) -> Result<u64> {
         let status = self.admin(&["status"])?;
         let index = status["applied_index"].as_u64().with_context(|| format!("no index in {status}"))?;
         let (host, duid) = (format!("marker-{index}"), format!("00030001{index:012x}"));

@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::net::SocketAddrV6;
+use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use leasehold_admin::certs::{CertificateAuthority, Validity};
@@ -11,7 +12,7 @@ use leasehold_load::local::{NodeFiles, Security};
 use leasehold_proto_grpc::identity::Role;
 
 use super::{INFINITE, Setup};
-use crate::netns::{Lab, Node, Side};
+use crate::netns::{Lab, Node, Prefix, Side};
 
 pub(super) const SIDES: [Side; 2] = [Side::A, Side::B];
 pub(super) const STORES: std::ops::RangeInclusive<u8> = 1..=3;
@@ -40,6 +41,44 @@ const POOLS: [(&str, &str, &str); 4] = [
     ("lan-prefixes", "lan", "prefixes = \"2001:db8:100::/41\"\ndelegated_length = 56"),
     ("far-prefixes", "far", "prefixes = \"2001:db8:180::/41\"\ndelegated_length = 56"),
 ];
+
+/// The server's configuration, against which clients are checked.
+#[derive(Clone, Debug)]
+pub struct ServerConfig {
+    /// T1 of every lease; a few seconds, since tests wait for it.
+    pub t1: Duration,
+    /// T2 of every lease. Clients repeat a Renew only after about 10 s and 30 s (RFC 9915 §18.2.4). So the partner
+    /// gets a second chance before clients rebind only if T2 is at least T1 + 12 s.
+    pub t2: Duration,
+    /// The pool of addresses on the frontends' own link.
+    pub direct_addresses: Prefix,
+    /// The pool of addresses behind the relay.
+    pub relayed_addresses: Prefix,
+    /// The prefix that contains all delegated prefixes.
+    pub delegated: Prefix,
+    /// The length of each delegated prefix, bits.
+    pub delegated_length: u8,
+    /// The DNS servers sent to all clients.
+    pub dns_servers: Vec<Ipv6Addr>,
+    /// The search list sent to all clients, without trailing dots.
+    pub dns_search: Vec<String>,
+}
+
+impl ServerConfig {
+    pub(super) fn new(setup: &Setup) -> Self {
+        let prefix = |text: &str| text.parse().expect("a constant that is a prefix");
+        Self {
+            t1: Duration::from_secs(setup.preferred_secs / 2),
+            t2: Duration::from_secs(setup.preferred_secs.saturating_mul(8) / 10),
+            direct_addresses: prefix("2001:db8:1:0:1::/80"),
+            relayed_addresses: prefix("2001:db8:2:0:1::/80"),
+            delegated: prefix("2001:db8:100::/40"),
+            delegated_length: 56,
+            dns_servers: vec![prefix("2001:db8::53/128").address],
+            dns_search: vec!["example.org".to_owned(), "example.net".to_owned()],
+        }
+    }
+}
 
 /// The name of a process, which is also in its file names and in its certificate.
 ///

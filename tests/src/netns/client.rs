@@ -1,4 +1,4 @@
-//! The interface between scenarios and DHCPv6 clients.
+//! The interface between tests and DHCPv6 clients.
 //!
 //! Every driver implements [`DhcpClient`]. Drivers for programs that report changes to a hook script also implement
 //! [`ScriptedClient`], which returns obtained or extended leases as an [`Outcome`].
@@ -98,6 +98,11 @@ pub trait DhcpClient {
     /// What the client has logged about Reconfigures since it was started; all zero if it does not support them.
     fn verdicts(&self) -> Verdicts {
         Verdicts::default()
+    }
+
+    /// The client's own reports, if its program has a hook script.
+    fn as_scripted(&mut self) -> Option<&mut dyn ScriptedClient> {
+        None
     }
 
     /// Starts the client without a lease, so that it solicits. If it had a DUID before, it keeps it.

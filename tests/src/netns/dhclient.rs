@@ -125,6 +125,10 @@ impl DhcpClient for Dhclient<'_> {
         }
     }
 
+    fn as_scripted(&mut self) -> Option<&mut dyn ScriptedClient> {
+        Some(self)
+    }
+
     fn start(&mut self) -> Result<()> {
         ensure!(self.running.is_none(), "dhclient is running already");
         for name in ["leases", "events"] {

@@ -131,6 +131,10 @@ impl DhcpClient for Dhcpcd<'_> {
         }
     }
 
+    fn as_scripted(&mut self) -> Option<&mut dyn ScriptedClient> {
+        Some(self)
+    }
+
     fn start(&mut self) -> Result<()> {
         ensure!(self.running.is_none(), "dhcpcd is running already");
         let lease = self.dir.join("lib/eth0.lease6");

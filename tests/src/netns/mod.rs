@@ -4,7 +4,6 @@
 //! - [`Lab`]: a private network with fault injection, traffic [`Capture`] and processes ([`Proc`]).
 //! - Client drivers: [`Dhclient`], [`Dhcpcd`], [`Dibbler`], [`Wide`] and [`Networkd`].
 //! - Relay drivers: [`relay`] for `dhcrelay -6`, and [`relays`] for arrangements of all relay programs.
-//! - [`scenario`]: tests for any [`scenario::ServerUnderTest`].
 //!
 //! Invariants: the host's interfaces, addresses, firewall, `/etc`, `/run` and `/var/lib` are never modified. Dropping
 //! the [`Lab`] removes everything, even after a panic, and the next run cleans up after killed ones. Every wait is
@@ -28,7 +27,6 @@ mod node;
 mod process;
 pub mod relay;
 pub mod relays;
-pub mod scenario;
 mod wide;
 
 pub use capture::{Capture, Datagram};

@@ -10,7 +10,7 @@ use leasehold_tests::clients::information::information;
 use leasehold_tests::clients::reconfigure::reconfigure;
 use leasehold_tests::clients::relayed::through_relays;
 use leasehold_tests::clients::site::{ClientSite, Frontends, Program, run_case};
-use leasehold_tests::clients::{confirm_release, lifecycle};
+use leasehold_tests::clients::{confirm_release, failover, lifecycle};
 use leasehold_tests::interop::{INFINITE, Setup};
 use leasehold_tests::netns::relay::{self, Upstream};
 use leasehold_tests::netns::{ClientMode, Side};
@@ -151,4 +151,25 @@ fn sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure() {
 fn sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9() {
     let test = "sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9";
     run_case(test, Frontends::Pair, with_reconfigure(), reconfigure);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
+    let test = "fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed";
+    run_case(test, Frontends::Both, Setup::default(), failover::kill);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
+    let test = "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut";
+    run_case(test, Frontends::Both, Setup::default(), failover::silent_cut);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn fo_104_rebind_after_an_outage_of_both_gives_the_same_leases() {
+    let test = "fo_104_rebind_after_an_outage_of_both_gives_the_same_leases";
+    run_case(test, Frontends::Both, Setup::default(), failover::outage);
 }

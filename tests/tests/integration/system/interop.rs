@@ -1,16 +1,10 @@
-//! Real DHCPv6 clients, directly and through a real relay, and generated load during failures, in network namespaces.
-//!
-//! Every test prints its rows.
+//! Generated load while the serving frontend is killed or partitioned, in network namespaces.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use leasehold_tests::interop::{Deployment, load_report};
-use leasehold_tests::netns::relay::{self, Upstream};
-use leasehold_tests::netns::scenario::{
-    Loss, Row, ServerUnderTest as _, Subject, lifecycle, rebind_after_outage, subjects,
-};
-use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
+use leasehold_tests::netns::{Lab, Node, in_lab, wait_until};
 use serde_json::Value;
 
 /// Long enough for a lost Renew to be retransmitted, which takes 10 s (RFC 9915 §18.2.4).
@@ -20,65 +14,13 @@ const RENEWING_CLIENTS: u64 = 500;
 /// The longest time that a client may wait if one frontend fails.
 const LONGEST_WAIT_MS: u64 = 20_000;
 
-/// Runs a scenario with both client programs, on the frontends' link and behind the relay.
-fn with_clients(
-    test: &str,
-    upstream: impl FnOnce(&Lab) -> Upstream,
-    scenario: impl FnOnce(&Lab, &mut Deployment<'_>, &mut [Subject<'_>]) -> Result<Vec<Row>>,
-) {
-    let result = in_lab(test, |lab| {
-        let mut server = Deployment::start(lab)?;
-        let _relay = relay::start(lab, &upstream(lab))?;
-        let mut subjects = subjects(lab, &[Place::Direct, Place::Relayed])?;
-        let rows = scenario(lab, &mut server, &mut subjects)?;
-        println!("{test}:");
-        for row in rows.iter() {
-            println!("  {row}");
-        }
-        Ok(())
-    });
-    result.unwrap_or_else(|error| panic!("{error:?}"));
-}
-
-#[test]
-#[ignore = "needs root"]
-fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
-    with_clients(
-        "fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed",
-        |lab| Upstream::Unicast([Side::A, Side::B].map(|side| lab.near_address(side)).to_vec()),
-        |lab, server, subjects| lifecycle(lab, server, subjects, Loss::Killed),
-    );
-}
-
-#[test]
-#[ignore = "needs root"]
-fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
-    with_clients(
-        "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut",
-        // With a unicast address, the relay's kernel would drop the first messages after the cut while neighbour
-        // discovery is pending.
-        |_| Upstream::Servers,
-        |lab, server, subjects| lifecycle(lab, server, subjects, Loss::Cut),
-    );
-}
-
-#[test]
-#[ignore = "needs root"]
-fn fo_104_rebind_after_an_outage_of_both_gives_the_same_leases() {
-    with_clients(
-        "fo_104_rebind_after_an_outage_of_both_gives_the_same_leases",
-        |_| Upstream::RelayAgentsAndServers,
-        |lab, server, subjects| rebind_after_outage(lab, server, subjects),
-    );
-}
-
 #[test]
 #[ignore = "needs root"]
 fn fo_205_load_through_kill_and_cut() {
     let killed = in_lab("fo_205_load_through_kill_and_cut (kill -9)", |lab| {
         run_under_load(lab, "kill -9 of the serving frontend", |server| {
             let side = server.active_side()?;
-            server.kill(side)
+            server.kill_node(Node::Frontend(side))
         })
     });
     killed.unwrap_or_else(|error| panic!("{error:?}"));
