@@ -1,9 +1,11 @@
 //! R7: adopting a lease that was promised and never committed.
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address};
+use crate::machine::Command;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::types::Epoch;
+use leasehold_proto::v1;
 
 /// `a` has crashed and opened a new session, and its old range is closed. `b` is its partner.
 fn after_a_crash() -> (Fixture, Epoch, Epoch) {
@@ -152,4 +154,42 @@ fn r4_r7_fully_expired_session_cannot_close_cleanly() {
     assert!(fx.grant(b, 1).iter().any(|range| range.index == 0));
     let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted, "the new owner may have an unreported lease");
+}
+
+#[test]
+fn r7_r10_a_reserved_address_is_not_adopted() {
+    let (mut fx, _, b) = after_a_crash();
+    let (duid, fixed) = (vec![0, 3, 0, 1, 9], vec![address(0x10).into()]);
+    let host = v1::Host { name: "printer".into(), duid, fixed, ..Default::default() };
+    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: true }]);
+    let refused = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+    assert_eq!(refused, UpdateRefusal::NotAdopted);
+}
+
+#[test]
+fn r7_a_free_lease_returns_to_its_client_only_if_its_range_has_no_owner() {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    let ranges = fx.grant(a, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    fx.advance_with(a, 180);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+    let adopt =
+        |fx: &mut Fixture, client| fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), client)).err();
+    assert_eq!(adopt(&mut fx, 1), Some(UpdateRefusal::NotAdopted));
+    fx.return_ranges(a, &ranges);
+    assert_eq!(adopt(&mut fx, 2), Some(UpdateRefusal::NotAdopted));
+    assert_eq!(adopt(&mut fx, 1), None);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+}
+
+#[test]
+fn r7_a_cleanly_returned_range_allows_adoption_under_its_next_owner() {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    let ranges = fx.grant(a, 1);
+    fx.return_ranges(a, &ranges);
+    assert!(fx.grant(a, 4).contains(&ranges[0]));
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    assert_eq!(fx.state(address(0x10)), LeaseState::Active);
 }

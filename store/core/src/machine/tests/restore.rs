@@ -349,3 +349,16 @@ fn fo_907_the_wait_follows_the_t1_that_is_configured() {
     let expected = Duration::from_secs(u64::from(VALID_SECS / 4));
     assert!((expected..=expected + margin).contains(&later), "{later:?}");
 }
+
+#[test]
+fn r11_a_restored_lease_that_is_released_waits_for_the_old_cluster() {
+    let mut fx = restore(&old_cluster(), false);
+    let a = fx.open("a");
+    let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
+    release.base_version = fx.index();
+    fx.report(a, release).unwrap();
+    fx.advance_with(a, 60);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Released);
+    fx.advance_with(a, wait_secs());
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+}

@@ -184,3 +184,27 @@ fn r11_owner_counts_unknown_leases_that_it_assigns_for_its_partner() {
     assert_eq!(inquire(&mut fx, &inquiry(OWN_ADDR, DUID, true)), (false, 1));
     assert_eq!(fx.engine.status(fx.now).leases.unknown_renewals, 1);
 }
+
+#[test]
+fn r4_r7_past_its_autonomy_a_frontend_decides_nothing_about_unrecorded_leases() {
+    for claimed in [OWN_ADDR, PARTNER_ADDR, UNOWNED_ADDR] {
+        let mut fx = Fixture::new();
+        fx.commit();
+        fx.lease(claimed, DUID, 1, LeaseState::Free);
+        fx.liveness("fe-b", false);
+        fx.wait(30 * 86_400_000);
+        assert!(fx.send_and_wait(Msg::renew().na(1, &[claimed])).is_none(), "{claimed}");
+        assert_eq!(take_inquiries(&mut fx), [], "{claimed}");
+        assert_eq!(fx.discarded(Discard::UnrecordedLease), 1, "{claimed}");
+    }
+}
+
+#[test]
+fn r7_the_store_is_asked_to_return_a_free_lease_in_an_unowned_range() {
+    let mut fx = Fixture::new();
+    fx.commit();
+    fx.lease(UNOWNED_ADDR, DUID, 1, LeaseState::Free);
+    assert!(fx.send(Msg::renew().na(1, &[UNOWNED_ADDR])).is_none());
+    assert_eq!(fx.engine.status(fx.now).leases.adoptions_in_flight, 1);
+    assert_eq!(take_inquiries(&mut fx), []);
+}

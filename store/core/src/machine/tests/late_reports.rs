@@ -1,0 +1,50 @@
+//! R2 and R4: updates that arrive after their session's deadline, or after their lease has ended.
+
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address};
+use crate::machine::Audience;
+use leasehold_model::session::{StoreEvent, UpdateRefusal};
+use leasehold_proto::lease::LeaseState;
+
+/// A session has then fully expired for new leases, but not for acknowledged ones.
+const PAST_MCLT_SECS: u64 = AUTONOMY_SECS + 2 * MCLT_SECS as u64;
+
+#[test]
+fn r4_a_late_extension_is_accepted_until_the_acknowledged_time() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    fx.advance(PAST_MCLT_SECS);
+    assert_eq!(fx.promise(a, address(0x11), 2).unwrap_err(), UpdateRefusal::Fenced);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Expired);
+
+    let applied = fx.promise(a, address(0x10), 1).unwrap();
+    assert_eq!((fx.state(address(0x10)), fx.machine.counters().reactivated), (LeaseState::Active, 1));
+    let event = applied.events.iter().find(|e| matches!(e.event, StoreEvent::Lease(_))).unwrap();
+    assert!(matches!(event.audience, Audience::Relationship(_)), "the sender was told that it had expired");
+}
+
+#[test]
+fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
+    for (format, refusal) in [(2, None), (3, Some(UpdateRefusal::Fenced)), (5, Some(UpdateRefusal::Fenced))] {
+        let mut fx = Fixture::new();
+        fx.format = format;
+        let old = fx.open("a");
+        fx.acknowledge(old);
+        let new = fx.open("a");
+        fx.grant(new, 1);
+        fx.promise(new, address(0x10), 1).unwrap();
+        fx.advance(PAST_MCLT_SECS);
+        assert_eq!(fx.promise(old, address(0x10), 1).err(), refusal, "format {format}");
+    }
+}
+
+#[test]
+fn r12_the_nonce_of_the_last_batch_is_recorded() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    let mut batch = fx.batch(a);
+    batch.nonce = 77;
+    fx.send(batch);
+    assert_eq!(fx.restarted().machine.session(a).unwrap().applied_nonce, 77);
+}
