@@ -21,7 +21,7 @@ fn r4_a_late_extension_is_accepted_until_the_acknowledged_time() {
     let applied = fx.promise(a, address(0x10), 1).unwrap();
     assert_eq!((fx.state(address(0x10)), fx.machine.counters().reactivated), (LeaseState::Active, 1));
     let event = applied.events.iter().find(|e| matches!(e.event, StoreEvent::Lease(_))).unwrap();
-    assert!(matches!(event.audience, Audience::Relationship(_)), "the sender was told that it had expired");
+    assert!(matches!(event.audience, Audience::Relationship(_)), "the sender has seen it expire");
 }
 
 #[test]
