@@ -33,7 +33,7 @@ quick() {
     # Cargo runs one test binary at a time. Side by side, the CPU-bound ones use the time in which the others wait.
     step simulation "clusters under simulated faults" nice "${cargo_test[@]}" --test sim &
     step unit "unit tests, and Raft's contract" "${cargo_test[@]}" --lib --bins --test contract &
-    step processes "real processes on loopback (about 4 minutes)" "${cargo_test[@]}" --test integration
+    step processes "real processes on loopback (about 6 minutes)" "${cargo_test[@]}" --test integration
     wait
 }
 
@@ -43,15 +43,16 @@ system() {
     unshare --net --mount true 2>/dev/null || root="needs root and network namespaces"
     history=$(scripts/test/released-binary.sh latest --check 2>&1)
     rm -rf "$target/test-tables"
-    # These steps are CPU-bound, so they run at idle priority while the others wait for timers.
-    {
-        missing=$history step release "building the latest release, in the background" "${idle[@]}" scripts/test/released-binary.sh latest
-        step fuzz-build "building the fuzz targets, in the background" "${idle[@]}" scripts/test/fuzz.sh build
-        step simulation "more seeds, sabotage and the model, in the background" "${idle[@]}" "${ignored[@]}" "${long[@]}"
-    } &
-    missing=$root step namespaces "real clients, relays, DNS servers and disks (about 6 minutes)" \
+    # The background steps are CPU-bound, so they run at idle priority while the others wait for timers.
+    missing=$history step release "building the latest release, in the background" "${idle[@]}" scripts/test/released-binary.sh latest &
+    missing=$root step namespaces "real clients, relays, DNS servers and disks (about 10 minutes)" \
         "${ignored[@]}" --test-threads 3 --skip timing:: --skip upgrade:: "${long[@]/#/--skip=}"
+    # A build can delay the store's fsync by hundreds of milliseconds, so none may run during the timing tests.
+    wait
+    sync
+    step simulation "more seeds, sabotage and the model, in the background" "${idle[@]}" "${ignored[@]}" "${long[@]}" &
     missing=$root step timing "how long clients wait in each failure (about 7 minutes)" "${ignored[@]}" --test-threads 1 timing::
+    step fuzz-build "building the fuzz targets, in the background" "${idle[@]}" scripts/test/fuzz.sh build &
     missing=$root step manual "the commands of the manual (about a minute)" scripts/test/manual.sh "$binary"
     missing=$root step setup "detection of missing packages" scripts/test/setup.sh
     step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console/web test
