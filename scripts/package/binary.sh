@@ -20,7 +20,7 @@ for rule in "${rules[@]}"; do
 done
 CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${rust_flags[*]}") CC_SHELL_ESCAPED_FLAGS=1 CFLAGS=$c_flags CXXFLAGS=$c_flags \
     cargo build --release --locked --package leasehold --target-dir "$target" \
-    --config profile.release.debug=false --config 'profile.release.strip="symbols"' >&2
+    --config 'profile.release.strip="symbols"' >&2
 
 program=$target/release/leasehold
 for dir in "$cargo_home" "$target" "$PWD"; do
