@@ -52,13 +52,16 @@ pools = ["addresses", "prefixes"]
 buckets = "hot-standby"
 "#;
 
-/// The `leasehold` binary from the same cargo build as this test.
+/// The `leasehold` binary at the absolute path in `$LEASEHOLD`, or else from the same cargo build as this test.
 ///
 /// # Panics
 ///
 /// If it is missing. `cargo build --release --bins` builds it.
 #[must_use]
 pub fn binary() -> PathBuf {
+    if let Some(binary) = std::env::var_os("LEASEHOLD") {
+        return binary.into();
+    }
     let test = std::env::current_exe().expect("the test binary's path");
     // Tests are in `deps`, whereas the benchmark is next to the binary.
     let dir = test.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("a parent directory");
