@@ -1,6 +1,7 @@
 //! Supported log and row formats, and backward compatibility of older entries.
 
 use super::fixture::{Fixture, address, network, network_command};
+use crate::machine::tables::RowKey;
 use crate::machine::{
     Command, CommandBatch, CommandError, FORMAT_FIRST, FORMAT_VERSION, FormatError, Machine, NetworkRefusal,
     Outcome,
@@ -89,5 +90,22 @@ fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
 fn r7_grants_of_removed_pool_are_not_adopted_in_any_format() {
     for (out, back) in [(2, 2), (2, 3), (3, 2), (3, 3)] {
         assert!(!is_adopted_after(out, back), "format {out}, then {back}");
+    }
+}
+
+#[test]
+fn time_of_the_last_batch_is_stored_for_superseded_sessions_since_format_3() {
+    for (format, is_superseded, is_stored) in [(2, true, false), (3, false, false), (3, true, true)] {
+        let mut fx = Fixture::new();
+        fx.format = format;
+        let a = fx.open("a");
+        if is_superseded {
+            fx.open("a");
+        }
+        fx.wait(5);
+        fx.acknowledge(a);
+        let (_, row) = fx.machine.rows().find(|(key, _)| *key == RowKey::Session(a).encode()).unwrap();
+        let stored = v1::SessionRow::decode(&row[..]).unwrap().told_at_ms;
+        assert_eq!(stored == fx.now().as_millis(), is_stored, "format {format}");
     }
 }

@@ -1,9 +1,9 @@
 //! R2 and R4: updates that arrive after their session's deadline, or after their lease has ended.
 
-use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address};
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address};
 use crate::machine::Audience;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{LeaseState, UpdateKind};
 
 /// A session has then fully expired for new leases, but not for acknowledged ones.
 const PAST_MCLT_SECS: u64 = AUTONOMY_SECS + 2 * MCLT_SECS as u64;
@@ -36,6 +36,25 @@ fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
         fx.promise(new, address(0x10), 1).unwrap();
         fx.advance(PAST_MCLT_SECS);
         assert_eq!(fx.promise(old, address(0x10), 1).err(), refusal, "format {format}");
+    }
+}
+
+#[test]
+fn r2_ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
+    let mut fx = Fixture::new();
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(b, 1);
+    fx.promise(b, address(0x10), 1).unwrap();
+    fx.open("a");
+    fx.report(b, fx.update(UpdateKind::Release, address(0x10), 1)).unwrap();
+    let first = fx.batch(old);
+    fx.send(first);
+
+    for mut replica in [fx.restarted(), fx] {
+        replica.acknowledge(b);
+        assert_eq!(replica.state(address(0x10)), LeaseState::Released);
+        replica.advance_with(b, PAST_MCLT_SECS + u64::from(VALID_SECS));
+        assert_eq!(replica.state(address(0x10)), LeaseState::Free);
     }
 }
 

@@ -1,8 +1,9 @@
 //! R12: which journals and working sets the store accepts. `tests/sim` covers those that frontends really write.
 
-use super::fixture::{Fixture, frontend};
+use super::fixture::{Fixture, address, frontend};
 use crate::machine::{Command, JournalOffer, Outcome, RangeStatus};
 use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, SessionBatch, WorkingSet};
+use leasehold_proto::lease::UpdateKind;
 use leasehold_proto::types::{ClusterId, Epoch, UpdateSeq};
 use std::sync::Arc;
 
@@ -63,4 +64,15 @@ fn r12_working_set_reopens_the_other_ranges_since_format_5() {
         );
         assert_eq!(count(&fx, RangeStatus::Closed), closed, "format {format}, {host:?}");
     }
+}
+
+#[test]
+fn r7_r12_a_reopened_range_allows_adoption() {
+    let (mut fx, author) = crashed();
+    let working_set = Some(Box::new(WorkingSet { author, version: 1, ranges: Vec::new() }));
+    fx.apply(vec![Command::OpenSession { frontend: frontend("a"), host: Some(REBOOTED), working_set }]);
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    assert_eq!(fx.grant(a, 4).len(), 4);
+    let adopted = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1));
+    assert_eq!(adopted.err(), None);
 }

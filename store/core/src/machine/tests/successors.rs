@@ -2,9 +2,10 @@
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address, ending_at, network, network_command};
 use crate::machine::Audience;
+use crate::machine::format::STEP_MAX;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::types::{Epoch, PoolId, Prefix};
+use leasehold_proto::types::{Epoch, Iaid, PoolId, Prefix};
 use leasehold_proto::v1;
 
 fn bits_of(last: u16) -> Vec<u8> {
@@ -146,6 +147,43 @@ fn r5_new_relationship_receives_migrated_leases() {
     assert_eq!(granted(&mut fx, c), 3, "`a` may assign from its range until it sees the change");
     fx.acknowledge(a);
     assert_eq!(granted(&mut fx, c), 1);
+}
+
+/// Leases migrate in steps, so an extension can arrive before its lease has migrated.
+#[test]
+fn r5_extension_migrates_its_lease_and_reaches_both_relationships() {
+    let (first, last) = (0x1000, 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1);
+    let enlarged = |mut network: v1::Network| {
+        let pool = &mut network.pools[0];
+        (pool.first, pool.last, pool.range_bits) = (bits_of(first), bits_of(last), Some(10));
+        network
+    };
+    let promise = |fx: &Fixture, at: u16| {
+        let mut update = fx.update(UpdateKind::Promise, address(at), 1);
+        update.binding.iaid = Iaid(at.into());
+        update
+    };
+    let mut fx = Fixture::new();
+    fx.configure(&enlarged(network()));
+    let a = fx.open("a");
+    granted(&mut fx, a);
+    let mut batch = fx.batch(a);
+    batch.updates = (first..=last).map(|at| promise(&fx, at)).collect();
+    assert!(fx.send(batch).0.refused.is_empty());
+    let extension = promise(&fx, last);
+
+    fx.configure(&enlarged(moved()));
+    assert_ne!(fx.lease(address(last)).pool, fx.pool());
+    let applied = fx.report(a, extension).unwrap();
+    assert_eq!(fx.lease(address(last)).pool, fx.pool());
+    let mut audiences = Vec::new();
+    for event in applied.events {
+        if matches!(&event.event, StoreEvent::Lease(lease) if lease.prefix == address(last)) {
+            audiences.push(event.audience);
+        }
+    }
+    let [ab, cd] = [0, 1].map(|at| fx.machine.network().unwrap().relationships[at].id);
+    assert_eq!(audiences, [Audience::Relationship(cd), Audience::Relationship(ab)]);
 }
 
 /// R2, R4: a frontend that has not seen its pool move may keep extending leases.
