@@ -31,7 +31,7 @@ step() { # name, description, command...
 
 quick() {
     # Cargo runs one test binary at a time. Side by side, the CPU-bound ones use the time in which the others wait.
-    step simulation "clusters under simulated faults" nice "${cargo_test[@]}" --test sim &
+    step simulation "clusters under simulated faults" nice -n 5 "${cargo_test[@]}" --test sim &
     step unit "unit tests, and Raft's contract" "${cargo_test[@]}" --lib --bins --test contract &
     step processes "real processes on loopback (about 6 minutes)" "${cargo_test[@]}" --test integration
     wait
