@@ -172,11 +172,11 @@ bench-admin: system-packages build ## membership changes under load, paging, wat
 debug-binary:
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
-	@echo "==> Compiling leasehold (the first time about 5 minutes on two cores)"
+	@echo "==> Compiling leasehold (the first time 5 to 10 minutes on two cores)"
 	@cargo build --locked --bins --examples
 
 test-binaries: debug-binary
-	@echo "==> Compiling the tests (the first time about 3 minutes on two cores)"
+	@echo "==> Compiling the tests (the first time 3 to 6 minutes on two cores)"
 	@cargo build --locked --tests
 
 package-binary:

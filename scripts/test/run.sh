@@ -33,7 +33,7 @@ quick() {
     # Cargo runs one test binary at a time. Side by side, the CPU-bound ones use the time in which the others wait.
     step simulation "clusters under simulated faults" nice -n 5 "${cargo_test[@]}" --test sim &
     step unit "unit tests, and Raft's contract" "${cargo_test[@]}" --lib --bins --test contract &
-    step processes "real processes on loopback (about 6 minutes)" "${cargo_test[@]}" --test integration
+    step processes "real processes on loopback (6 to 12 minutes)" "${cargo_test[@]}" --test integration
     wait
 }
 
