@@ -31,6 +31,7 @@ stop trace desk
 poll 'leasehold audit' Admin/PutHosts
 
 run 'network show'
+wait_until grep '^# After editing' "$WORK/desk/home/network.toml"
 run 'config check'
 # The examples refer to versions up to 9.
 edit_network() { sed -i -E "s/2001:db8::[0-9]+/2001:db8::$1/; $2" "$WORK/desk/home/network.toml"; }
@@ -41,7 +42,7 @@ done
 edit_network 53 ''
 run '--dry-run' dns_servers
 run '--note' version
-edit_network 54 's/^reconfigure = false/reconfigure = true/'
+edit_network 54 's/^name = "lan"$/&\nreconfigure = true/'
 run '--only main' version
 run 'network history' 'add a guest pool'
 run 'diff 7 9' dns_servers

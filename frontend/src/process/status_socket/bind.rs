@@ -44,7 +44,7 @@ fn describe_system_error(path: &Path, operation: &str, error: &std::io::Error) -
     match error.kind() {
         ErrorKind::NotFound => format!(
             "directory {dir} does not exist; create it and make it writable by {user} (systemd: \
-             RuntimeDirectory=leasehold)"
+             set RuntimeDirectory)"
         ),
         ErrorKind::PermissionDenied => {
             format!(
