@@ -84,7 +84,8 @@ impl Cluster {
                 Some(ca) => SecurityConfig::Tls(ca.issue("berlin", Role::Store, name)),
                 None => SecurityConfig::InsecureLoopback,
             },
-            timing: Timing::default(),
+            // Tests keep talking to the leader that they found, so a busy machine must not cause an election.
+            timing: Timing { silence: Duration::from_secs(3), ..Timing::default() },
             on_damage: OnDamage::Refuse,
             limits: DiskLimits {
                 log_buffer_bytes: small,

@@ -69,7 +69,9 @@ impl FakeStore {
         let address = incoming.local_address().to_string();
         let (sender, calls) = mpsc::channel(16);
         let service = FrontendSessionServer::new(Service { calls: sender });
-        let serving = server().add_service(service).serve_with_incoming(incoming);
+        // A test drops all traffic towards the store, and a keepalive would limit that test to five seconds.
+        let serving =
+            server().http2_keepalive_interval(None).add_service(service).serve_with_incoming(incoming);
         let task = tokio::spawn(async move { serving.await.unwrap() });
         Self { address, calls, task }
     }
