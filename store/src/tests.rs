@@ -13,7 +13,7 @@ use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_formats::export::{self, Export};
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{
-    NodeAddress, NodeConfig, NodeRole, OnDamage, ProposeError, RaftNode, Replicated, Timing, connector,
+    NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, Timing, connector,
 };
 use prost::Message;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -108,29 +108,17 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
     let node = RaftNode::start(raft, connector, Arc::new(Mutex::new(replica()))).await.unwrap();
     let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
     let leader = tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
-    let commit_burst = async {
-        let mut committed = 0;
-        while committed < 48 {
-            leading.wait_for(|leads| *leads).await.unwrap();
-            // Together they exceed the largest entry that Raft accepts.
-            let outcomes = [(); 48].map(|()| {
-                let (reply, outcome) = oneshot::channel();
-                let command = Command::RemoveHosts(vec!["x".repeat(1 << 20)]);
-                assert!(commands.try_send(AdminCommand { command, reply }).is_ok());
-                outcome
-            });
-            committed = 0;
-            for outcome in outcomes {
-                match outcome.await.unwrap() {
-                    Ok(_) => committed += 1,
-                    // On a busy machine, so large a write can look like a hung disk. Repeat the whole burst.
-                    Err(ProposeError::Unknown | ProposeError::NotLeader { .. }) => {}
-                    Err(error) => panic!("{error}"),
-                }
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(180), commit_burst).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads)).await.unwrap().unwrap();
+    // Together they exceed the largest entry that Raft accepts.
+    let outcomes = [(); 48].map(|()| {
+        let (reply, outcome) = oneshot::channel();
+        let command = Command::RemoveHosts(vec!["x".repeat(1 << 20)]);
+        assert!(commands.try_send(AdminCommand { command, reply }).is_ok());
+        outcome
+    });
+    for outcome in outcomes {
+        outcome.await.unwrap().unwrap();
+    }
     leader.abort();
     node.shutdown().await;
 }
