@@ -25,6 +25,7 @@ pub(crate) struct Cluster {
     pub(crate) dir: TempDir,
     pub(crate) ca: Option<TestCa>,
     restore: Option<RestoreFrom>,
+    timing: Timing,
     /// Applies to nodes launched afterwards.
     pub(crate) keeps_history: bool,
     pub(crate) running: BTreeMap<String, StoreHandle>,
@@ -54,10 +55,16 @@ impl Cluster {
 
     /// Starts a cluster. With `restore`, it is restored from the export.
     pub(crate) async fn start_from(ca: Option<TestCa>, restore: Option<RestoreFrom>) -> Self {
+        // Tests keep talking to the leader that they found, so a busy machine must not cause an election.
+        Self::start_with(ca, restore, Timing { silence: Duration::from_secs(3), ..Timing::default() }).await
+    }
+
+    pub(crate) async fn start_with(ca: Option<TestCa>, restore: Option<RestoreFrom>, timing: Timing) -> Self {
         let names = ["s1", "s2", "s3"];
         let dir = tempfile::tempdir().unwrap();
         let nodes = addresses(&names);
-        let mut cluster = Self { nodes, dir, ca, restore, keeps_history: false, running: BTreeMap::new() };
+        let mut cluster =
+            Self { nodes, dir, ca, restore, timing, keeps_history: false, running: BTreeMap::new() };
         for name in names {
             cluster.launch(name).await;
         }
@@ -84,8 +91,7 @@ impl Cluster {
                 Some(ca) => SecurityConfig::Tls(ca.issue("berlin", Role::Store, name)),
                 None => SecurityConfig::InsecureLoopback,
             },
-            // Tests keep talking to the leader that they found, so a busy machine must not cause an election.
-            timing: Timing { silence: Duration::from_secs(3), ..Timing::default() },
+            timing: self.timing,
             on_damage: OnDamage::Refuse,
             limits: DiskLimits {
                 log_buffer_bytes: small,

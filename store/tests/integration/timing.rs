@@ -6,6 +6,7 @@ use super::frontend::{Connection, Frontend};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_store_raft::Timing;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
@@ -33,7 +34,7 @@ async fn commit_time(frontend: &mut Frontend, cluster: &Cluster) -> Duration {
 async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
-    let cluster = Cluster::start(Some(TestCa::new())).await;
+    let cluster = Cluster::start_with(Some(TestCa::new()), None, Timing::default()).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
