@@ -45,7 +45,8 @@ fn two_contexts() -> (LocalCluster, tempfile::TempDir) {
     let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    // No test listens on this address.
+    let unused_address = std::net::TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap();
     for line in [
         "context add site-a -c admin.toml",
         &format!("context add site-b --insecure-loopback --store {unused_address}"),

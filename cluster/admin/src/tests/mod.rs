@@ -27,9 +27,9 @@ struct Cli {
     admin: AdminCommand,
 }
 
-/// Returns an address with no listener.
+/// Returns an address with no listener. On 127.0.0.1, another test could be given the port.
 async fn unused_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
+    TcpListener::bind("127.0.0.3:0").await.unwrap().local_addr().unwrap()
 }
 
 async fn admin(line: &[&str]) -> Result<String, Failure> {
@@ -113,7 +113,7 @@ async fn failures_have_their_exit_codes() {
     let store = serve(Node::default()).await.to_string();
     let dead = unused_address().await.to_string();
     for (address, line, kind, expected) in [
-        (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.1:"),
+        (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.3:"),
         (&store, &["frontends"][..], ExitKind::Refused, "may not do this\nSelect another profile"),
         (&store, &["lease", "2001:db8::1"][..], ExitKind::Other, "no lease covers 2001:db8::1"),
         (&store, &["network", "show"][..], ExitKind::Other, "no such version"),

@@ -1,6 +1,7 @@
 //! A fake store node that hands each session RPC to the test.
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::v1;
@@ -49,9 +50,12 @@ impl FrontendSession for Service {
 }
 
 impl FakeStore {
-    /// Starts on a free loopback port.
+    /// Starts on a loopback address of its own. A frontend keeps dialling a stopped store, and must not reach the
+    /// store of another test that was given the same port.
     pub(crate) async fn start() -> Self {
-        Self::start_at("127.0.0.1:0".parse().unwrap()).await
+        static NEXT: AtomicU16 = AtomicU16::new(0);
+        let [b, c] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+        Self::start_at(SocketAddr::from(([127, b, c, 4], 0))).await
     }
 
     pub(crate) async fn start_at(address: SocketAddr) -> Self {

@@ -341,8 +341,8 @@ mod tests {
 
     #[tokio::test]
     async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
-        // A closed port.
-        let address = std::net::TcpListener::bind("[::1]:0").unwrap().local_addr().unwrap().to_string();
+        // A closed port, on an address where no test listens.
+        let address = std::net::TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap().to_string();
         let config = NodeConfig::new("test", "store-1", Vec::new(), "data".into());
         let scaler = Arc::new(TimeoutScaler::new(config.timing));
         let channels =

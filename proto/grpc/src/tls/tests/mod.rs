@@ -520,7 +520,8 @@ async fn a_plain_text_client_is_refused_by_a_tls_server() {
 
 #[tokio::test]
 async fn connect_error_includes_address() {
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    // No test listens on this address.
+    let closed = TcpListener::bind("127.0.0.3:0").await.unwrap().local_addr().unwrap();
     let nobody = channel(&closed.to_string(), &Security::InsecureLoopback, berlin()).unwrap();
     let status = call(&nobody).await.unwrap_err();
     assert!(status.message().contains(&format!("cannot connect to {closed}")), "{status}");
