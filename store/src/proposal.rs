@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 
 /// Maximum number of updates per entry. A single command may exceed it.
 const ENTRY_UPDATES: usize = 2048;
-/// Approximate size limit of an entry. A single command may exceed it.
-const ENTRY_BYTES: usize = 8 << 20;
+/// Approximate size limit of an entry, which is always synced in one write. A single command may exceed it.
+const ENTRY_BYTES: usize = 1 << 20;
 /// Approximate size of an update, excluding relay data.
 const UPDATE_BYTES: usize = 160;
 

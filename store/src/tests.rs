@@ -109,6 +109,8 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
     let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
     let leader = tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
     tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads)).await.unwrap().unwrap();
+    let writes = || node.disk().writes.counts.iter().sum::<u64>();
+    let writes_before = writes();
     // Together they exceed the largest entry that Raft accepts.
     let outcomes = [(); 48].map(|()| {
         let (reply, outcome) = oneshot::channel();
@@ -117,8 +119,10 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
         outcome
     });
     for outcome in outcomes {
-        outcome.await.unwrap().unwrap();
+        outcome.await.unwrap().unwrap_or_else(|error| panic!("{error}: {:?}", node.disk()));
     }
+    // Raft may append the four entries in flight together. Larger writes could make the disk count as hung.
+    assert!(writes() - writes_before >= 48 / 4, "{:?}", node.disk());
     leader.abort();
     node.shutdown().await;
 }

@@ -16,8 +16,9 @@ use crate::rocks::{DiskError, LogBatch, LogDb, SyncedMark, SyncedMarkFile};
 use crate::stop::Stop;
 use crate::types::Types;
 
-/// Size at which a batch is closed. A single write may be larger.
-const BATCH_BYTES: usize = 8 << 20;
+/// Size at which a batch is closed. A single write may be larger. Large batches would take so long on a slow or busy
+/// machine that its disk would count as hung.
+const BATCH_BYTES: usize = 1 << 20;
 /// Maximum number of writes per batch.
 const BATCH_WRITES: usize = 4_096;
 
