@@ -1,9 +1,11 @@
 //! R2 and R4: updates that arrive after their session's deadline, or after their lease has ended.
 
-use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address};
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, ending_at};
 use crate::machine::Audience;
+use crate::machine::format::STEP_MAX;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
+use leasehold_proto::types::Iaid;
 
 /// A session has then fully expired for new leases, but not for acknowledged ones.
 const PAST_MCLT_SECS: u64 = AUTONOMY_SECS + 2 * MCLT_SECS as u64;
@@ -56,6 +58,36 @@ fn r2_ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
         replica.advance_with(b, PAST_MCLT_SECS + u64::from(VALID_SECS));
         assert_eq!(replica.state(address(0x10)), LeaseState::Free);
     }
+}
+
+/// A restarted replica defers all blocked leases at once. One that did so in steps would free others later.
+#[test]
+fn r2_leases_being_freed_are_deferred_at_once_if_a_first_batch_is_late() {
+    let (first, last) = (0x1000, 0x1000 + 3 * u16::try_from(STEP_MAX).unwrap() - 1);
+    let mut network = ending_at(last);
+    network.pools[0].first = address(first).bits().to_be_bytes().to_vec();
+    network.pools[0].range_bits = Some(10);
+    let mut fx = Fixture::new();
+    fx.configure(&network);
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(b, 6);
+    for kind in [UpdateKind::Promise, UpdateKind::Release] {
+        let mut batch = fx.batch(b);
+        for at in first..=last {
+            let mut update = fx.update(kind, address(at), 1);
+            update.binding.iaid = Iaid(at.into());
+            batch.updates.push(update);
+        }
+        assert!(fx.send(batch).0.refused.is_empty());
+    }
+    fx.open("a");
+    fx.acknowledge(b);
+    assert_eq!(fx.state(address(first)), LeaseState::Free);
+
+    let late = fx.batch(old);
+    fx.send(late);
+    assert_eq!(fx.state(address(last)), LeaseState::Released);
+    assert!(fx.machine.next_due().unwrap() > fx.now(), "no step remains");
 }
 
 #[test]
