@@ -106,11 +106,12 @@ write_network() { # first line, links, block of the delegated prefixes
 
 # Prints when one client got its leases from the first frontend, if it did.
 try_client() { # link, or `host` for a client with a reservation
-    local started=$EPOCHREALTIME client=(--link-address 2001:db8:1::1 --seed 2)
+    local report started=$EPOCHREALTIME client=(--link-address 2001:db8:1::1 --seed 2)
     [ "$1" = host ] || client=(--link-address "2001:db8:2:$(printf %x "$1")::1" --ia both)
-    "$leasehold" load --relay "${servers[0]}" "${client[@]}" --clients 1 \
-        --duration 50ms --output json 2>/dev/null |
-        jq "select(.clients_bound == 1 and .refusals == {}) | $started + .new_lease.max_us / 1e6"
+    report=$("$leasehold" load --relay "${servers[0]}" "${client[@]}" --clients 1 --duration 50ms --output json 2>/dev/null) || true
+    # jq 1.6 takes up to 90 ms to start. Running it for every attempt would take the CPU from the servers.
+    [[ $report =~ \"clients_bound\":\ *1 ]] || return 0
+    jq "select(.refusals == {}) | $started + .new_lease.max_us / 1e6" <<<"$report"
 }
 
 # Prints when a link was first served. Clients start ten times a second, because each retransmits only after a second.
