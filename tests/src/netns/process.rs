@@ -106,6 +106,26 @@ impl Proc {
         });
         waited.with_context(|| format!("{} printed:\n{}", self.name, self.output()))
     }
+
+    /// Waits until a UDP port is bound in the process's network namespace. The process must have entered it.
+    ///
+    /// # Errors
+    ///
+    /// If the process exits first, or on timeout.
+    pub fn wait_udp_port(&self, port: u16, timeout: Duration) -> Result<()> {
+        let suffix = format!(":{port:04X}");
+        wait_until(&format!("UDP port {port} of {}", self.name), timeout, || {
+            for table in ["udp", "udp6"] {
+                for socket in fs::read_to_string(format!("/proc/{}/net/{table}", self.pid()))?.lines() {
+                    // The second column is the local address.
+                    if socket.split_whitespace().nth(1).is_some_and(|local| local.ends_with(&suffix)) {
+                        return Ok(Some(()));
+                    }
+                }
+            }
+            Ok(None)
+        })
+    }
 }
 
 impl Drop for Proc {

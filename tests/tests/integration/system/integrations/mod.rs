@@ -15,9 +15,11 @@ use std::time::Duration;
 use anyhow::Result;
 use leasehold_tests::debian;
 use leasehold_tests::interop::{Deployment, ExtraConfig, Setup};
-use leasehold_tests::netns::{Lab, Node};
+use leasehold_tests::netns::{Lab, Node, Proc};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// The default port of Kea's DNS update daemon, D2.
+const D2_PORT: u16 = 53001;
 
 /// A cluster whose leases outlast a test.
 fn cluster(lab: &Lab, extra: ExtraConfig) -> Result<Deployment<'_>> {
@@ -44,4 +46,10 @@ fn expand_lab_dir(lab: &Lab, text: &str) -> String {
 fn command(lab: &Lab, program: &str, arguments: &str) -> Result<Vec<OsString>> {
     let arguments = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
     Ok(debian::program(program)?.argv().into_iter().chain(arguments).collect())
+}
+
+/// D2 logs that it has started before it opens its socket, and nobody retransmits a request that is lost in between.
+fn wait_for_d2(d2: &mut Proc) -> Result<()> {
+    d2.wait_output("DHCP_DDNS_STARTED", TIMEOUT)?;
+    d2.wait_udp_port(D2_PORT, TIMEOUT)
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::clients::Clients;
 use super::dns_server::{DnsServer, SECRET, extra_config};
-use super::{TIMEOUT, cluster, file};
+use super::{D2_PORT, TIMEOUT, cluster, file, wait_for_d2};
 
 /// Names of a DHCPv4 client, of the operator, and of dhcpd's interim style: for the same client, for another one,
 /// and for a DHCPv4 client.
@@ -148,7 +148,7 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
         let domain = json!({ "name": "dyn.example.", "key-name": "dhcp", "dns-servers": [{ "ip-address": "fd00:5::c" }] });
         let config = json!({ "DhcpDdns": {
             "ip-address": "::1",
-            "port": 53001,
+            "port": D2_PORT,
             "tsig-keys": [{ "name": "dhcp", "algorithm": "HMAC-SHA256", "secret": SECRET }],
             "forward-ddns": { "ddns-domains": [domain] },
         }});
@@ -160,7 +160,7 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
         argv.extend(debian::kea3::argv("kea-dhcp-ddns")?);
         argv.extend(["-c".into(), file(lab, "d2.json", &config.to_string())?.into()]);
         let mut d2 = lab.spawn(Node::Core, &argv)?;
-        d2.wait_output("DHCP_DDNS_STARTED", TIMEOUT)?;
+        wait_for_d2(&mut d2)?;
         let socket = lab.inside(Node::Core, || UdpSocket::bind("[::1]:0"))??;
         let addresses = Vec::from_iter((0..6).map(|number| (number, format!("2001:db8:2::a{number}"))));
         for (change, word) in ["ADD", "REMOVE"].into_iter().enumerate() {
@@ -174,7 +174,7 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
                 })
                 .to_string();
                 let len = u16::try_from(request.len())?.to_be_bytes();
-                socket.send_to(&[&len, request.as_bytes()].concat(), "[::1]:53001")?;
+                socket.send_to(&[&len, request.as_bytes()].concat(), ("::1", D2_PORT))?;
             }
             wait_until("D2's updates", TIMEOUT, || {
                 let count = |end| d2.output().matches(&format!("DHCP_DDNS_{word}_{end}")).count();

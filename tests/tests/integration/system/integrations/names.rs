@@ -9,7 +9,7 @@ use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 
 use super::clients::Clients;
 use super::dns_server::{DnsServer, SECRET, extra_config};
-use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine};
+use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine, wait_for_d2};
 
 pub(super) fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
     let mut expected = dns.initial.clone();
@@ -147,15 +147,16 @@ fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<(
         let (_cluster, kea, client) =
             (cluster(lab, extra_config(lab))?, machine(lab)?, lab.add_client(Place::Direct)?);
         lab.run(kea, &["ip", "address", "add", "192.0.2.1/24", "dev", "up0"])?;
-        let start = |program, config: &str, ready| {
+        let start = |program, config: &str| {
             let env = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
                 .map(|arg| expand_lab_dir(lab, arg).into());
             let args = command(lab, program, &format!("-c {}", file(lab, program, config)?))?;
-            let mut running = lab.spawn(kea, &[env.to_vec(), args].concat())?;
-            running.wait_output(ready, TIMEOUT).map(|()| running)
+            lab.spawn(kea, &[env.to_vec(), args].concat())
         };
-        let _d2 = start("kea-dhcp-ddns", &D2.replace("SECRET", SECRET), "DHCP_DDNS_STARTED")?;
-        let _kea = start("kea-dhcp4", KEA, "DHCP4_STARTED")?;
+        let mut d2 = start("kea-dhcp-ddns", &D2.replace("SECRET", SECRET))?;
+        wait_for_d2(&mut d2)?;
+        let mut dhcp4 = start("kea-dhcp4", KEA)?;
+        dhcp4.wait_output("DHCP4_STARTED", TIMEOUT)?;
         let config =
             "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
         file(lab, "dhclient.conf", &format!("{config}lease-id-format hex;\n"))?;
