@@ -20,14 +20,26 @@ mkdir -p "$directory"
 exec 9>"$directory/lock"
 flock 9
 if [ ! -x "$directory/leasehold" ]; then
-    mkdir -p "$directory/source"
+    built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
+    rm -rf "$directory/source"
+    mkdir -p "$directory/source/target/debug"
     git archive "$commit" | tar -x -C "$directory/source"
     cd "$directory/source"
+    # Most dependencies are the same as today's, and cargo reuses those that it finds compiled with the same settings.
+    if [ -d "$built/deps" ]; then
+        tar -c --format=posix -C "$built" --exclude={'*leasehold*','integration-*'} .fingerprint build deps | tar -x -C target/debug
+    fi
     export ROCKSDB_LIB_DIR=${library%/*} CARGO_INCREMENTAL=0
     [[ $library = *.so ]] || export ROCKSDB_STATIC=1
-    # The tests put little load on it, so it is not optimised.
-    RUSTFLAGS=-Copt-level=0 cargo rustc --locked --package leasehold --bin leasehold --target-dir target --config profile.dev.debug=false \
-        --config profile.dev.debug-assertions=false -- "-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR" >&2 9>&-
+    # The tests put little load on it, so it is not optimised. RUSTFLAGS would change the dependencies' settings too.
+    cat >wrapper <<'END'
+#!/bin/sh
+exec "$@" -Copt-level=0 "-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR"
+END
+    chmod +x wrapper
+    # `--examples` gives dependencies the features that they have in tests, as in the Makefile.
+    RUSTC_WORKSPACE_WRAPPER=$PWD/wrapper cargo build --locked --workspace --bin leasehold --examples --target-dir target \
+        --config profile.dev.debug=false --config profile.dev.debug-assertions=false >&2 9>&-
     mv target/debug/leasehold "$directory/"
     rm -rf "$directory/source"
 fi
