@@ -22,8 +22,8 @@ use crate::disasters::Stores;
 use crate::netns::{Lab, Node, Proc, Side};
 pub(crate) use admin::{apply_first_network, run_admin};
 pub(crate) use layout::write_toml;
-use layout::{SIDES, STORES, cluster_dir, write_files};
-pub use layout::{ServerConfig, name_of};
+use layout::{SIDES, STORES, write_files};
+pub use layout::{ServerConfig, cluster_dir, name_of};
 
 /// How long processes may take to start and to elect a leader.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -152,6 +152,8 @@ fn lifetime(secs: u64) -> String {
     if secs == INFINITE { "infinite".to_owned() } else { format!("{secs}s") }
 }
 
-pub(super) fn cluster_dir(lab: &Lab) -> PathBuf {
+/// The directory with the files and data of all nodes.
+#[must_use]
+pub fn cluster_dir(lab: &Lab) -> PathBuf {
     lab.dir().join("leasehold")
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use leasehold_load::client::Behaviour;
 use leasehold_load::{Plan, Run, Target};
-use leasehold_tests::interop::{Deployment, Setup};
+use leasehold_tests::interop::{Deployment, Setup, cluster_dir};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use leasehold_tests::table;
 
@@ -44,6 +44,10 @@ fn new_clients(lab: &Lab) -> Result<Run> {
 
 /// Serves the clients and returns how many end up with two leases.
 fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
+    // A commit that takes over 200 ms causes duplicates too (docs/reference/limitations.md#service-limits), and a shared
+    // disk can stall for that long at any time. To count only those of packet loss, the cluster's files are in memory.
+    let memory = tempfile::tempdir_in("/dev/shm")?;
+    std::os::unix::fs::symlink(memory.path(), cluster_dir(lab))?;
     let cluster =
         Deployment::start_with(lab, Setup { preferred_secs: 3600, valid_secs: 7200, ..Setup::default() })?;
     for frontend in FRONTENDS {
