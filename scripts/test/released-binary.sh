@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Builds the binary of a release from its commit, once, and prints its path. With --check, only reports whether it could.
-# Usage: scripts/test/released-binary.sh first|second|latest [--check]
+# Usage: scripts/test/released-binary.sh first|second|third|latest [--check]
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 case ${1:-} in
 first) commit=9e2b606 ;;
 second) commit=5c2a961c ;;
-latest) commit=fe687c18 ;;
-*) echo "usage: $0 first|second|latest [--check]" >&2 && exit 2 ;;
+third) commit=fe687c18 ;;
+latest) commit=3917354c ;;
+*) echo "usage: $0 first|second|third|latest [--check]" >&2 && exit 2 ;;
 esac
 git cat-file -e "$commit^{commit}" 2>/dev/null ||
     { echo "needs commit $commit: use a full clone, or run \`git fetch --unshallow\`" >&2 && exit 1; }

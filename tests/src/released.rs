@@ -7,12 +7,15 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 
 /// A release that a cluster can be upgraded from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// The first one, with format 2.
     First,
     /// Release 0.2.0, with format 3.
     Second,
+    /// Release 0.3.0, with format 4.
+    Third,
+    /// Release 0.4.0, with format 5.
     Latest,
 }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{binary, lay_out};
+use leasehold_tests::cluster::{active_leases, binary, lay_out};
 use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
 
@@ -83,6 +83,10 @@ fn assert_preserved(path: &str, old: &Value, new: &Value) {
     assert!(lost.is_empty(), "{}", lost.join("\n"));
 }
 
+fn unpack(archive: &Path, dir: &Path) {
+    run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir));
+}
+
 /// Starts three store nodes on a release's data.
 fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
     open_with(version, |_| String::new())
@@ -90,13 +94,13 @@ fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
 
 /// `tables` returns more text for the node files.
 fn open_with(version: &Path, tables: impl Fn(&LocalCluster) -> String) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = lay_out(3, &[]);
-    let archive = version.join("store-after-kill.tar.gz");
-    run(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(dir.path()));
+    let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
+    unpack(&version.join("store-after-kill.tar.gz"), dir.path());
     for name in STORES {
         append_config(&cluster, name, &format!("[history]\nkeep = \"36500d\"\n{}", tables(&cluster)));
+        cluster.start(name).unwrap();
     }
-    cluster.start_all().unwrap();
+
     cluster.leader().unwrap();
     (cluster, dir)
 }
@@ -121,6 +125,8 @@ fn persistent_fields(command: &str, printed: &Value) -> Value {
         // The end of a current lease is in cluster time, which did not advance while the nodes were down.
         "find" => "/leases /registrations /hosts /more /history/0/lease /history/0/duid /history/0/from",
         "hooks" => "/name /events /links /pools /pending /delivered /dropped /queue_bytes /queue_limit_bytes",
+        "links" => "/name /prefixes /pools /in_use /usage_percent",
+        "lookups" => "/name /links /answers",
         "history-address" | "history-client" => "/holdings /more /missing /recorded_from",
         _ => return printed.clone(),
     };
@@ -138,7 +144,7 @@ fn data_dirs_of_released_versions_open_without_loss() {
             let output = admin(&cluster, &command.split(' ').collect::<Vec<_>>());
             assert!(output.status.success(), "{command}: {output:?}");
             let (old, mut new) = (expected(&version, name), parse(&output.stdout));
-            if ["events", "audit"].contains(&name) {
+            if ["events", "audit", "samples"].contains(&name) {
                 // These have grown since.
                 new.as_array_mut().unwrap().truncate(old.as_array().unwrap().len());
             }
@@ -151,6 +157,35 @@ fn data_dirs_of_released_versions_open_without_loss() {
             id_in(&cluster, &version.join("cluster.export"))
         );
         cluster.check_alive().unwrap();
+    }
+}
+
+#[test]
+fn leases_in_the_journals_of_released_frontends_reach_the_store() {
+    for journals in released_files("frontend-journals.tar.gz") {
+        let version = journals.parent().unwrap();
+        let expected = std::fs::read_to_string(version.join("journal-leases.tsv")).unwrap();
+        let (mut cluster, dir) = open(version);
+        let before = active_leases(&mut cluster);
+
+        unpack(&journals, dir.path());
+        cluster.start_all().unwrap();
+        cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+
+        // A session opens only once the journal of its predecessor has been applied.
+        let after = active_leases(&mut cluster);
+        let mut added = Vec::new();
+        for (prefix, duid) in &after {
+            if !before.contains_key(prefix) {
+                let duid: String = duid.iter().map(|byte| format!("{byte:02x}")).collect();
+                added.push(format!("{prefix}\t{duid}"));
+            }
+        }
+        let mut expected: Vec<&str> = expected.lines().collect();
+        added.sort();
+        expected.sort_unstable();
+        assert_eq!(added, expected);
+        assert_eq!(after.len(), before.len() + expected.len());
     }
 }
 
@@ -174,7 +209,9 @@ fn hook_events_that_a_release_queued_are_delivered_with_its_payload() {
         let (mut cluster, _dir) =
             open_with(file.parent().unwrap(), |cluster| endpoint.hook(cluster, "billing", 200));
         until(&mut cluster, "the delivery", |cluster| {
-            check_contains(admin_json(cluster, &["hooks"]).to_string(), "\"pending\":0,")
+            let hooks = admin_json(cluster, &["hooks"]);
+            let billing = hooks.as_array().unwrap().iter().find(|hook| hook["name"] == "billing");
+            check_contains(billing.unwrap().to_string(), "\"pending\":0,")
         });
         let new = endpoint.accepted.lock().unwrap();
         assert!(!old.as_array().unwrap().is_empty());

@@ -178,6 +178,12 @@ fn on_demand_a_cluster_of_the_second_release_is_upgraded_node_by_node() {
     rolling_upgrade(Release::Second);
 }
 
+#[test]
+#[ignore = "needs the git history"]
+fn a_cluster_of_the_third_release_is_upgraded_node_by_node() {
+    rolling_upgrade(Release::Third);
+}
+
 fn rolling_upgrade(from: Release) {
     let old = program(from);
     let (mut cluster, _dir) = released_cluster(&old);
@@ -248,13 +254,19 @@ fn on_demand_frontends_of_the_second_release_keep_their_clients_when_its_backup_
     recover_released(Release::Second, Disaster::StaleBackup);
 }
 
+#[test]
+#[ignore = "needs the git history"]
+fn frontends_of_the_third_release_keep_their_clients_when_its_backup_is_recovered() {
+    recover_released(Release::Third, Disaster::StaleBackup);
+}
+
 /// A released cluster loses its store, which is recovered with the current binary while the frontends keep running.
 fn recover_released(from: Release, disaster: Disaster) {
     let (mut cluster, _dir) = released_cluster(&program(from));
     let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();
     wait_for_renewals(&renewers, 100);
     disaster.prepare(&mut cluster).unwrap();
-    if from != Release::Latest {
+    if from < Release::Third {
         cluster.leasehold(&["admin", "backup", "--history", "unsupported"]).unwrap_err();
     }
     let later = obtain_leases(&mut cluster, 20, 3);
@@ -307,7 +319,17 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
 #[test]
 #[ignore = "needs the git history"]
 fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded() {
-    let old = program(Release::Latest);
+    lead_and_downgrade(Release::Latest);
+}
+
+#[test]
+#[ignore = "needs the git history"]
+fn an_upgraded_node_can_lead_nodes_of_the_third_release_and_be_downgraded() {
+    lead_and_downgrade(Release::Third);
+}
+
+fn lead_and_downgrade(from: Release) {
+    let old = program(from);
     let (mut cluster, dir) = led_by_an_upgraded_node(&old);
     // Everything that the released format can express still works.
     let longer = dir.path().join("longer.toml");
@@ -321,7 +343,9 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded(
         admin_json(&cluster, args);
     }
     let warnings = admin_json(&cluster, &["status"])["warnings"].to_string();
-    assert!(warnings.contains("store-2, store-3 are not upgraded"), "{warnings}");
+    // The latest release has the current format, so its nodes hold back no feature.
+    let has_older_format = from < Release::Latest;
+    assert_eq!(warnings.contains("store-2, store-3 are not upgraded"), has_older_format, "{warnings}");
     replace_binary(&mut cluster, "store-1", &old);
     expect_same_state(&mut cluster, &old);
     assert_eq!(admin_json(&cluster, &["hosts"])["hosts"][0]["name"], "printer");
